@@ -1,11 +1,13 @@
-//! Tells `--version` of a release build which commit it was built from, and sets the size of the stack on Windows.
+//! Tells `--version` of a release build which commit it was built from, and sets the size of the
+//! stack on Windows.
 
 use std::env;
 use std::process::Command;
 
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
-    // The main thread has 8 MiB of stack on Linux and macOS, which the built-in shell counts on. Windows gives 1 MiB.
+    // The main thread has 8 MiB of stack on Linux and macOS, which the built-in shell counts on.
+    // Windows gives 1 MiB.
     let target = env::var("TARGET").unwrap_or_default();
     if target.ends_with("windows-msvc") {
         println!("cargo:rustc-link-arg-bins=/STACK:8388608");

@@ -1,4 +1,4 @@
-# The environment that the scripts of this directory share. They source it in the root of the repository.
+# The shared environment for the scripts in this directory. Source it from the repository root.
 # shellcheck shell=bash
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")

@@ -1,4 +1,4 @@
-# What the parts of .ci/full share. A function whose name begins with `need` provides something, or ends the part as
+# Helpers for the parts of .ci/full. Each `need*` function provides a prerequisite, or else exits the part as
 # skipped.
 # shellcheck shell=bash disable=SC2034,SC2154
 

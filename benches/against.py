@@ -1,4 +1,4 @@
-"""This build beside another one (--against): are the listings the same bytes, and has anything become slower?"""
+"""Compares this build with another (--against), to check that listings are identical and nothing is slower."""
 
 from local import RUN_ALL, SOME_FAIL, on_tree, stub_build, test262_sample, v8_name
 from measuring import Row, need, ratio, run, seconds
@@ -11,7 +11,7 @@ def side_by_side(options, what, runs, command, good=(0,), target=None):
     new = command(options.runner)
     old = command(options.against)
     if not options.quick:
-        # These runs fill the caches.
+        # These runs warm up the caches.
         run(new, good)
         run(old, good)
     return ratio(f"{what}: new against old", options.runs(runs), lambda: seconds(new, good), lambda: seconds(old, good), target)
@@ -51,7 +51,7 @@ def list_node(options, _work):
 
 
 def mjsunit(options, work):
-    """mjsunit with an engine that exits at once, and an empty run"""
+    """mjsunit with an engine that exits immediately, and an empty run"""
     tree = need(options.v8, "--v8")[-1]
     # The history and the records are in the build's directory, and two versions must not share them.
     outs = {options.runner: stub_build(tree, work / "new"), options.against: stub_build(tree, work / "old")}

@@ -1,4 +1,4 @@
-"""Benchmarks of test262 on real engines. Their figures are processor times, with those of all children."""
+"""Benchmarks of test262 on real engines. Results are CPU times, including all child processes."""
 
 import os
 import random
@@ -8,7 +8,7 @@ import subprocess
 from local import RUN_ALL, SOME_FAIL, on_tree, xargs
 from measuring import Failed, Row, median, need, ratio, run
 
-# These tests take up to seconds each, so that they hide what a runner costs.
+# These tests can take seconds each, which would hide the runner's overhead.
 SLOW = ("built-ins/RegExp/property-escapes/", "built-ins/RegExp/CharacterClassEscapes/", "built-ins/decodeURI",
         "built-ins/encodeURI", "language/literals/regexp/S7.8.5", "language/comments/S7.4_A5", "language/comments/S7.4_A6")
 
@@ -37,7 +37,7 @@ def write_sample(options, command, count, checkout, left_out=()):
 
 
 def version(*command, cwd=None):
-    """Returns the first line of what a command prints about a version."""
+    """Returns the first line of a command's version output."""
     need(shutil.which(command[0]), command[0])
     printed = subprocess.run(command, cwd=cwd, input="", capture_output=True, text=True)
     lines = (printed.stdout + printed.stderr).splitlines()
@@ -82,7 +82,7 @@ def quickjs(options, work):
 
 
 def warm_against_cold(options, work, shell, engine, count, target):
-    """Returns the row of one pair of runs. The cold one takes minutes, and writes the list of known failures."""
+    """Returns the row for one warm and one cold run. The cold run takes minutes, and writes the list of known failures."""
     need(options.test262, "--test262")
     words = [*RUN_ALL, "--no-network", "--shell", need(shutil.which(shell), shell)]
     count = write_sample(options, on_tree(options.runner, options.test262, *words), count, work / "test262")
@@ -106,13 +106,13 @@ def warm_rhino(options, work):
 
 
 def last_failure(options, work):
-    """all of test262: how early the test runs that failed last time"""
+    """all of test262: how early a previously failed test runs"""
     project, build = need(options.quickjs, "--quickjs")
     words = ["-j2", "--no-network", "--skip-list", project / "test262.conf", "--shell", build / "quickjs-warm"]
     ours = on_tree(options.runner, need(options.test262, "--test262"), *words)
     known = work / "known.txt"
     run([*ours, "--write-expectations", known, *(["language/statements/with"] if options.quick else [])], SOME_FAIL)
-    # The history has all tests now. One near the end of the listing is to fail.
+    # The history now contains all tests. Make one near the end of the listing fail.
     failing = "language/statements/with/unscopables-inc-dec"
     ours += ["--expectations", known]
     run([*ours, "--rerun-failed"], (0, 2))

@@ -1,4 +1,4 @@
-"""Benchmarks of the way from an edit to its cause: what ordering costs, and how reliable a bisection is."""
+"""Benchmarks of finding failures after an edit: the cost of test ordering, and the reliability of bisection."""
 
 import random
 
@@ -38,7 +38,7 @@ def commit(repository, subject):
 
 
 def edited_engine(repository):
-    """Makes the repository of an engine, with an edit whose words many tests have."""
+    """Creates an engine repository with an edit whose words also occur in many tests."""
     source = repository / "src/builtins/builtins-typed-array.cc"
     source.parent.mkdir(parents=True)
     source.write_text("void TypedArrayPrototypeSort() {\n}\n")
@@ -69,12 +69,12 @@ def ordering(options, work):
 
 
 def green(options, work):
-    """a green run of about a minute, with likely failures first against the longest first"""
+    """a passing run of about a minute, likely failures first against longest first"""
     tree = need(options.v8, "--v8")[-1]
     out = stub_build(tree, edited_engine(work / "engine") / "out")
     compile_c(SLEEPING_ENGINE, out / "d8")
     suite = "mjsunit/es7/*" if options.quick else "mjsunit"
-    # This engine passes every test, also those that should fail.
+    # This engine passes every test, even those that should fail.
     command = on_tree(options.runner, tree, "--outdir", out, f"-j{SLEEPING_SLOTS}", "--filter", "expected(PASS)", suite)
     run(command)
     yield ratio(f"a green run on {SLEEPING_SLOTS} slots: `--order likely` against `longest`", options.runs(2),
@@ -82,7 +82,7 @@ def green(options, work):
 
 
 def bisect(options, work):
-    """how often a bisection among 64 commits names the wrong one"""
+    """how often a bisection of 64 commits blames the wrong one"""
     suite = work / "test/own"
     suite.mkdir(parents=True)
     (suite / "suite.toml").write_text('kind = "files"\nfiles = "*.sh"\ncommand = ["sh", "{file}"]\n')

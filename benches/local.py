@@ -15,7 +15,7 @@ sys.path.append(str(Path(__file__).resolve().parent.parent / "tests" / "conforma
 import builds  # noqa: E402
 import trees  # noqa: E402
 
-# With an engine that exits at once, all tests that are expected to fail end unexpectedly: more than a run tolerates.
+# With an engine that exits immediately, every known failure passes: more unexpected results than a run tolerates.
 RUN_ALL = ["-j2", "--exit-after-n-failures=0"]
 SOME_FAIL = (0, 1)
 
@@ -53,7 +53,7 @@ int main(void) {
 
 
 def on_tree(runner, root, *words):
-    """Returns the command of a runner on a tree, without the user's settings."""
+    """Returns the command that runs a runner on a tree, without the user's settings."""
     return [runner, "--root", root, "--no-config", "--random-seed=7", *words]
 
 
@@ -62,7 +62,7 @@ def v8_name(tree):
 
 
 def stub_build(tree, out):
-    """Makes a release build of a V8 tree whose programs exit at once, so that only the runner is timed."""
+    """Makes a release build of a V8 tree whose programs exit immediately, so that only the runner is timed."""
     builds.write(tree, out, "release")
     return out
 
@@ -75,7 +75,7 @@ def xargs(work, program, commands):
 
 
 def check_ran(command, cwd, expected):
-    """Fails unless V8's runner or ours says in its summary that it has run this many tests."""
+    """Fails unless the summary from V8's runner or ours reports this many tests."""
     output = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
     counts = re.findall(rb"^(?:>>> )?(\d+) tests(?: ran|: )", output, re.MULTILINE)
     if not counts or int(counts[-1]) != expected:
@@ -83,7 +83,7 @@ def check_ran(command, cwd, expected):
 
 
 def mjsunit(options, work):
-    """mjsunit against xargs and against V8's own runner, and its memory"""
+    """mjsunit against xargs and against V8's upstream runner, and its memory use"""
     tree = need(options.v8, "--v8")[-1]
     out = stub_build(tree, work / "out")
     suite = "mjsunit/es7/*" if options.quick else "mjsunit"
@@ -141,7 +141,7 @@ def sandbox(options, work):
 
 
 def install_marking_engine(out, mark):
-    """Replaces the programs of a build by one whose first run writes the time to the file `mark`."""
+    """Replaces a build's programs with one whose first run writes the time to the file `mark`."""
     engine = compile_c(MARKING_ENGINE.replace("MARK", str(mark)), out / "d8")
     shutil.copy(engine, out / "inspector-test")
 
@@ -183,7 +183,7 @@ def list_node(options, _work):
 
 
 def one_node_test(options, work):
-    """one test in a checkout of Node whose Python is not known, against test.py"""
+    """one test in a Node checkout with unrecognized Python code, against test.py"""
     tree = need(options.node, "--node")
     copy = work / "node"
     for name in ("src", "test", "tools", "deps"):

@@ -1,4 +1,4 @@
-"""What all benchmarks share: timing commands in turns, and the rows of the table."""
+"""Shared benchmark helpers: interleaved timing of commands, and the rows of the result table."""
 
 import dataclasses
 import shlex
@@ -23,7 +23,7 @@ def need(thing, name):
 
 @dataclasses.dataclass
 class Row:
-    """One figure. Lower is better, and `target` is the most that it may be."""
+    """One measurement. Lower is better, and `target` is the maximum acceptable value."""
 
     what: str
     value: float
@@ -53,7 +53,7 @@ def compile_c(source, program):
 
 
 def run(command, good=(0,), cwd=None, stdout=subprocess.PIPE):
-    """Runs a command, which must end with one of the exit codes `good`. Returns its output."""
+    """Runs a command, which must exit with one of the codes in `good`. Returns its output."""
     done = subprocess.run(command, cwd=cwd, stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.PIPE)
     if done.returncode not in good:
         words = shlex.join(map(str, command))
@@ -62,20 +62,20 @@ def run(command, good=(0,), cwd=None, stdout=subprocess.PIPE):
 
 
 def seconds(command, good=(0,), cwd=None):
-    """Returns the wall time of a command whose output nobody reads."""
+    """Returns the wall time of a command whose output is discarded."""
     start = time.perf_counter()
     run(command, good, cwd, stdout=subprocess.DEVNULL)
     return time.perf_counter() - start
 
 
 def median(runs, measure):
-    """Returns the median of `runs` measurements. One more comes first, to fill the caches."""
+    """Returns the median of `runs` measurements, after one warm-up run."""
     measure()
     return statistics.median(measure() for _ in range(runs))
 
 
 def ratio(what, runs, ours, theirs, target=None):
-    """Times `ours` and `theirs` in turns (A B, B A, ...), so that a machine whose speed drifts is fair to both."""
+    """Times `ours` and `theirs` alternately (A B, B A, ...), so that drift in the machine's speed affects both equally."""
     pairs = []
     for number in range(runs):
         if number % 2 == 0:

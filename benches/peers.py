@@ -26,7 +26,7 @@ BUILD_CONFIG = {
     "v8_enable_single_generation": False, "v8_enable_third_party_heap": False, "v8_enable_webassembly": True,
 }
 
-# Sleeps for as many milliseconds as the test's name says, and otherwise exits at once.
+# Sleeps for the number of milliseconds in the test's name, if any, and then exits.
 ENGINE = r"""
 #include <stdlib.h>
 #include <string.h>
@@ -92,7 +92,7 @@ class Cluster:
         return self.command(root, "--local-jobs=0", *(f"--peer={address}" for address in addresses or self.addresses), *words)
 
     def send_inputs(self, root, test):
-        """Gives the inputs to one peer after the other, because a run of one test ends before all have them."""
+        """Sends the inputs to each peer separately, since a one-test run finishes before all peers receive them."""
         for address in self.addresses:
             run(self.on_peers(root, f"mjsunit/{test}", addresses=[address]))
 
@@ -126,7 +126,7 @@ def efficiency(options, work):
 
 
 def real_durations():
-    """Returns the milliseconds of each test of a real suite, in an order that says nothing of them."""
+    """Returns the test durations of a real suite in milliseconds, in an order unrelated to duration."""
     durations = []
     for line in DURATIONS.read_text().splitlines():
         if not line.startswith("#"):
@@ -154,7 +154,7 @@ def long_tests(options, work):
 
 
 def difference(options, work):
-    """what leaves the client after an engine was rebuilt, against its first copy"""
+    """data sent by the client after an engine is rebuilt, against the first transfer"""
     versions = need(options.rebuilt, "--rebuilt")
     root = stub_tree(work / "tree", ["one"])
     log = work / "sent"
@@ -172,7 +172,7 @@ def difference(options, work):
 
 
 def overhead(options, work):
-    """tests that exit at once, on a peer against this machine"""
+    """tests that exit immediately, on a peer against this machine"""
     tests = [f"d{number // 1000}/t{number}" for number in range(200 if options.quick else 10_000)]
     root = stub_tree(work / "tree", tests)
     with Cluster(options, work) as cluster:
@@ -187,7 +187,7 @@ def sync(options, _work):
     """sending 10,000 files to a peer, against tar and zstd"""
     source = need(options.test262, "--test262") / "test"
     need(shutil.which("zstd"), "zstd")
-    # On tmpfs, the disk's speed does not hide ours.
+    # On tmpfs, disk speed does not dominate the measurement.
     with tempfile.TemporaryDirectory(dir="/dev/shm") as work:
         root = stub_tree(Path(work) / "tree", ["one"])
         files = sorted(source.rglob("*.js"))[:500 if options.quick else 10_000]
@@ -195,7 +195,7 @@ def sync(options, _work):
             copy = root / "data" / file.relative_to(source)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(file, copy)
-        # The runner trusts no time stamp that is younger, and reads such files in every run.
+        # The runner does not trust more recent timestamps, and would reread these files in every run.
         time.sleep(3)
 
         def first_sync():
@@ -218,7 +218,7 @@ def sync(options, _work):
 
 
 def until_joined(command):
-    """Returns the seconds from the start of a run until it says that a peer has joined."""
+    """Returns the seconds from the start of a run until it reports that a peer has joined."""
     start = time.perf_counter()
     joined = None
     output = ""
@@ -248,7 +248,7 @@ def idle(options, work):
             if time.monotonic() > deadline:
                 raise Failed(cluster.peerd(cluster.client, "peers"))
             time.sleep(0.2)
-        # Approvals are still being passed on.
+        # Approvals are still propagating.
         time.sleep(duration / 4)
         before = cpu_seconds(process)
         time.sleep(duration)

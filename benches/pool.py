@@ -15,7 +15,7 @@ SECRET = "a secret that only these benchmarks use"
 
 
 def tree(work, tests, script, engine):
-    """Makes a suite of scripts, whose directory also has a large file with these bytes."""
+    """Creates a suite of scripts, whose directory also contains a large file with these bytes."""
     suite = work / "tree/test/s"
     suite.mkdir(parents=True)
     (suite / "suite.toml").write_text('kind = "files"\nfiles = "*.sh"\ncommand = "sh {file}"\n')
@@ -32,7 +32,7 @@ def free_address():
 
 
 class Pool:
-    """Workers with a store each, and runs that listen for them. All are ended with the `with` block."""
+    """Workers with a store each, and runs that listen for them. All are stopped when the `with` block exits."""
 
     def __init__(self, options, work, prefix=()):
         self.runner = [*prefix, options.runner]
@@ -99,7 +99,7 @@ def slow_line(options, work):
 
 
 def many_workers(options, work):
-    """what it costs the client to send 50 MB of Node to 100 workers"""
+    """the client's cost of sending 50 MB of Node to 100 workers"""
     need(shutil.which("node"), "node")
     count = 3 if options.quick else 100
     with open(os.path.realpath(shutil.which("node")), "rb") as node:
@@ -145,7 +145,7 @@ def pool(options, work):
                 need(any(event.get("sent_bytes") for event in workers.joined()), "events that count the bytes that are sent")
                 need(len(served) == 4, "time for all four workers to join the first run")
             if number == 1:
-                # The log leaves out a count of zero.
+                # The log omits counts of zero.
                 resent = sum(event.get("sent_bytes", 0) for event in workers.joined())
             for store in (work / "stores").glob("*/*/blobs"):
                 largest = max(largest, int(run(["du", "-sb", store], good=(0, 1)).split()[0]))

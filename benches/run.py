@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures a release build and prints one table. It takes about fifteen minutes, on a machine that should be idle.
 
-The exit code is 1 if a target is missed or a benchmark fails. A benchmark that lacks a tree or a program is named below the table.
+The exit code is 1 if a target is missed or a benchmark fails. A benchmark that lacks a tree or a program is listed below the table.
 """
 
 import argparse
@@ -86,7 +86,7 @@ def main():
         print(line, flush=True)
         lines.append(line)
 
-    # The user's settings must not take part. NODE_EXTRA_CA_CERTS alone more than doubles the start-up time of node 20.
+    # The user's settings must not affect the results. NODE_EXTRA_CA_CERTS alone more than doubles the start-up time of node 20.
     kept = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
     os.environ.clear()
     os.environ.update(kept, LANG="C.UTF-8")

@@ -1,5 +1,6 @@
-//! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job process, the
-//! init process of the sandbox, the preparation of a test, and the wrapper of an action.
+//! Dispatches to the helper processes that `runner` and `peerd` spawn by re-executing their own
+//! binary: the built-in shell, the reaper, the job process, the sandbox's init process, test
+//! preparation, and the remote action wrapper.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -7,9 +8,10 @@ use std::process::ExitCode;
 use flotilla_os::process::{preparation, reaper};
 use flotilla_run::helper_commands;
 
-/// Runs the helper process that a command line, given without the program's name, asks for; `None` if it asks for none.
-pub fn run(words: &[OsString]) -> Option<ExitCode> {
-    let (first, rest) = words.split_first()?;
+/// Runs the helper process selected by the arguments (without the program name). Returns `None` if
+/// they select none.
+pub fn run(args: &[OsString]) -> Option<ExitCode> {
+    let (first, rest) = args.split_first()?;
     match first.to_str()? {
         helper_commands::SHELL => Some(flotilla_shell::run(rest).into()),
         helper_commands::REAPER => Some(reaper::main(

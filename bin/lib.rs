@@ -1,15 +1,17 @@
-//! The programs `runner` and `peerd`: their options, their configuration, and the wiring of the other crates.
+//! The `runner` and `peerd` programs: command-line parsing, configuration, and the wiring between
+//! the other crates.
 //!
-//! [`runner`] is the command that people type: it has `flotilla-suites` find the tests, the actors run them, and
-//! `flotilla-report` show them. `peerd` is the daemon that lends a machine to others, with the commands about it. Both
-//! declare their [options](mod@options) in the same way, and both can start themselves as a helper process, such as the
-//! built-in shell.
+//! [`runner`] is the test runner's CLI. It finds tests with `flotilla-suites`, runs them on the
+//! actors, and reports the results with `flotilla-report`. `peerd` is the daemon that runs tests
+//! for other machines, along with the commands that manage it. Both declare their
+//! [options](mod@options) in the same way, and both can re-execute themselves as a helper process,
+//! such as the built-in shell.
 
 #![cfg_attr(
     not(target_os = "linux"),
     allow(
         dead_code,
-        reason = "the options for other machines are still read, in order to be refused"
+        reason = "the options for other machines are still parsed, so that they can be rejected"
     )
 )]
 #![warn(

@@ -1,4 +1,4 @@
-//! What both programs tell about themselves: their version, completions for shells, and manual pages.
+//! Version strings, shell completions and man pages, shared by both programs.
 
 use std::ffi::OsString;
 use std::io;
@@ -11,15 +11,15 @@ use clap_mangen::roff::{Roff, roman};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_os::{PathExt, ReadRoot};
 
-/// Where manual pages go unless the user says otherwise.
+/// The default output directory for man pages.
 const DEFAULT_DIR: &str = "man1";
 
 /// Prints completions for a shell.
 #[derive(Debug, Args)]
 pub struct CompletionsArgs {
-    /// The shell [default: that of SHELL]. Save the output where it looks for completions: bash in
-    /// ~/.local/share/bash-completion/completions/NAME, zsh in a file _NAME in a directory of fpath, fish in
-    /// ~/.config/fish/completions/NAME.fish.
+    /// The shell [default: from SHELL]. Save the output where the shell looks for completions: for
+    /// bash, ~/.local/share/bash-completion/completions/NAME; for zsh, a file _NAME in a directory
+    /// on fpath; for fish, ~/.config/fish/completions/NAME.fish.
     #[arg(value_name = "SHELL")]
     pub shell: Option<Shell>,
 }
@@ -32,8 +32,8 @@ pub struct ManArgs {
     pub dir: PathBuf,
 }
 
-/// Returns the version with the commit (of release builds from a checkout) and the supported protocol versions:
-/// `0.1.0 (38a59bf12, protocol 1)`.
+/// Returns the version string, including the commit (for release builds from a checkout) and the
+/// supported protocol versions: `0.1.0 (38a59bf12, protocol 1)`.
 pub fn version() -> String {
     let protocol = SUPPORTED_VERSIONS;
     match option_env!("FLOTILLA_COMMIT") {
@@ -45,13 +45,13 @@ pub fn version() -> String {
     }
 }
 
-/// The variable by which the script of [`print_completions`] asks a program for candidates.
+/// The environment variable that the script from [`print_completions`] sets to request candidates.
 const COMPLETION_VARIABLE: &str = "FLOTILLA_COMPLETE";
 
-/// Prints the script that makes a shell ask the program with this name for completions.
+/// Prints the script that registers the program `name` as its own completer in a shell.
 ///
 /// # Errors
-/// Standard output cannot be written.
+/// Fails if stdout cannot be written.
 pub fn print_completions(name: &str, args: &CompletionsArgs) -> io::Result<()> {
     let shell = args.shell.or_else(Shell::from_env).unwrap_or(Shell::Bash);
     let shells = Shells::builtins();
@@ -61,7 +61,7 @@ pub fn print_completions(name: &str, args: &CompletionsArgs) -> io::Result<()> {
     completer.write_registration(COMPLETION_VARIABLE, name, name, name, &mut io::stdout())
 }
 
-/// If a shell asks for completions, prints them and ends the process.
+/// If a shell invoked this process to get completions, prints them and exits.
 pub fn answer_completion(command: fn() -> Command) {
     CompleteEnv::with_factory(command)
         .var(COMPLETION_VARIABLE)
@@ -75,8 +75,8 @@ pub fn answer_completion(command: fn() -> Command) {
         .complete();
 }
 
-/// Completes for a shell, but offers no name that could be code. A tree chooses the names of its tests and files, and not
-/// every shell quotes what it inserts.
+/// A completer that drops any candidate that a shell could interpret as code. Test and file names
+/// come from the checkout, and not every shell quotes what it inserts.
 struct PlainCandidates(&'static dyn EnvCompleter);
 
 impl EnvCompleter for PlainCandidates {
@@ -108,7 +108,7 @@ impl EnvCompleter for PlainCandidates {
     ) -> io::Result<()> {
         let mut written = Vec::new();
         self.0.write_complete(command, words, here, &mut written)?;
-        // The scripts for bash and for some other shells part candidates by a vertical tab.
+        // The scripts for bash and some other shells separate candidates with a vertical tab.
         for line in String::from_utf8_lossy(&written).split_inclusive(['\n', '\x0b']) {
             let line_without_end = line.trim_end_matches(['\n', '\x0b']);
             let candidate = match self.name() {
@@ -127,40 +127,42 @@ impl EnvCompleter for PlainCandidates {
     }
 }
 
-/// Why manual pages cannot be written.
+/// An error writing the man pages.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write manual pages to {}: {source}", dir.display())]
 pub struct PagesError {
-    /// The pages' directory.
+    /// The output directory.
     dir: PathBuf,
     source: io::Error,
 }
 
-/// Writes a manual page for `command` and each of its subcommands to a directory. The first one gets further `sections`,
-/// each a title and lines that stay as they are.
+/// Writes a man page for `command` and for each of its subcommands to `dir`. `sections` (title and
+/// preformatted text) are appended to the main page.
 ///
 /// # Errors
-/// The directory or a page cannot be written.
+/// Fails if the directory or a page cannot be written.
 pub fn write_pages(
     command: Command,
     sections: &[(&str, &str)],
     dir: &Path,
 ) -> Result<(), PagesError> {
     let name = command.get_name().to_owned();
-    let mut further = Roff::new();
+    let mut extra_sections = Roff::new();
     for (title, text) in sections {
-        further.control("SH", [*title]).control("nf", []);
+        extra_sections.control("SH", [*title]).control("nf", []);
         for line in text.lines() {
-            further.text([roman(line)]);
+            extra_sections.text([roman(line)]);
         }
-        further.control("fi", []);
+        extra_sections.control("fi", []);
     }
     let write = || {
-        // The generator would write through links in the place of its pages.
+        // Generate into a temporary directory: the generator would follow symlinks at the output
+        // paths.
         let generated = tempfile::tempdir()?;
         clap_mangen::generate_to(command, generated.path())?;
         let generated = ReadRoot::new(generated.path());
-        // This never runs in the sandbox, but the current directory may be a stranger's checkout.
+        // The current directory may be an untrusted checkout and this never runs in the sandbox, so
+        // don't write through symlinks.
         let here = ReadRoot::new(Path::new(".").real_path()?).without_writes_through_links();
         let destination = here.directory_destination(dir);
         destination.check()?;
@@ -169,7 +171,7 @@ pub fn write_pages(
             let file = PathBuf::from(entry?.file_name());
             let mut page = generated.text(&file).unwrap_or_default();
             if file == Path::new(&format!("{name}.1")) {
-                page = page.replace(".SH EXTRA", ".SH NOTES") + &further.to_roff();
+                page = page.replace(".SH EXTRA", ".SH NOTES") + &extra_sections.to_roff();
             }
             pages.replace(&file, page.as_bytes())?;
         }

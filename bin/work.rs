@@ -1,4 +1,5 @@
-//! The section `work` of the settings: how a machine runs the tests of others. `peerd` and `runner worker` both have it.
+//! The `work` section of the settings, which controls how a machine runs tests for others. Shared
+//! by `peerd` and `runner worker`.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -6,7 +7,7 @@ use std::num::{NonZeroU16, NonZeroU32};
 use std::path::Path;
 use std::time::Duration;
 
-use flotilla_daemon::work::{Patience, WorkSettings};
+use flotilla_daemon::work::{ClientTimeouts, WorkSettings};
 use flotilla_messages::Extent;
 use flotilla_options::options;
 use flotilla_run::helper_commands::{job_process_command, shell_command};
@@ -20,41 +21,48 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Work {
-        /// Address for runners of trusted peers; without IPv6, 0.0.0.0 is used.
+        /// Address on which trusted peers' runners connect; falls back to 0.0.0.0 without IPv6.
         pub address: SocketAddr,
-        /// How many tests run at once [default: one per processor].
+        /// Number of tests to run in parallel [default: one per processor].
         pub jobs: Option<NonZeroU16>,
-        /// How clients share this machine: fair (test by test) or serial (one whole run after the other).
+        /// How clients share this machine: fair (test by test) or serial (one whole run after the
+        /// other).
         pub share: ShareMode,
-        /// How many clients are served at once if sharing is fair; others wait.
+        /// Maximum number of concurrent clients with fair sharing; others wait.
         pub max_clients: NonZeroU16,
         /// Disk space in GiB, in the home directory, for tests and engines received from peers.
         pub store_limit: NonZeroU32,
-        /// Days after which received files that were not used are removed.
+        /// Days after which unused received files are removed.
         pub store_days: NonZeroU16,
         /// Disk space in GiB for the workspaces of all peers.
         pub workspace_limit: NonZeroU32,
         /// Days without a connection after which a peer's workspace is removed.
         pub workspace_days: NonZeroU16,
-        /// The least confinement that this machine accepts for peers' tests: full, partial or off. The best that works is used.
+        /// Minimum confinement that this machine accepts for peers' tests: full, partial or off.
+        /// The strongest available is used.
         pub confine: LeastConfinement,
-        /// The network of peers' tests: none, loopback (one of their own) or host.
+        /// Network access for peers' tests: none, loopback (a private one) or host.
         pub network: TestNetwork,
-        /// Memory in MiB that the tests of all jobs may use together [default: three quarters of this machine's].
+        /// Memory in MiB that the tests of all jobs may use together [default: three quarters of
+        /// this machine's].
         pub max_memory: Option<NonZeroU32>,
-        /// Maximum number of processes and threads of a job [default: 1024, and 128 for each test that runs at once].
+        /// Maximum number of processes and threads per job [default: 1024, plus 128 per parallel
+        /// test].
         pub max_processes: Option<NonZeroU32>,
         /// Disk space in MiB for the files that the tests of a job write [default: 8192].
         pub max_disk: Option<NonZeroU32>,
-        /// A job ends if fewer MiB are free on the disk; at most 5 % of its size count [default: 1024].
+        /// Stop a job if the disk has fewer MiB free; capped at 5% of the disk's size [default:
+        /// 1024].
         pub min_free_disk: Option<u32>,
         /// Maximum duration of a job in seconds [default: 21600, six hours].
         pub max_job_seconds: Option<NonZeroU32>,
-        /// Maximum duration of a test in seconds; a test that needs more goes back to its client.
+        /// Maximum duration of a test in seconds; a test that needs longer is returned to its
+        /// client.
         pub max_test_seconds: NonZeroU32,
-        /// Seconds for which `peerd stop` and `peerd restart` let running tests end.
+        /// Seconds that `peerd stop` and `peerd restart` wait for running tests to finish.
         pub drain: u32,
-        /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the runner's harmless ones.
+        /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the
+        /// runner's harmless ones.
         pub env: BTreeMap<String, String> [table key_only],
     }
 }
@@ -64,13 +72,13 @@ options! {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ShareMode {
-    /// Each client has an equal part of the job slots.
+    /// Each client gets an equal share of the job slots.
     Fair,
     /// One client at a time, in order of arrival.
     Serial,
 }
 
-/// The least confinement of tests that a machine accepts.
+/// The minimum test confinement that a machine accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -100,7 +108,7 @@ impl From<LeastConfinement> for Extent {
 pub enum TestNetwork {
     /// Neither IPv4 nor IPv6.
     None,
-    /// A loopback interface that only the job has.
+    /// A loopback interface that is private to the job.
     Loopback,
     /// The network of this machine.
     Host,
@@ -142,7 +150,7 @@ impl Default for Work {
 }
 
 impl Work {
-    /// The number of tests at a time.
+    /// The number of tests to run in parallel.
     pub fn jobs(&self) -> u16 {
         let processors = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         self.jobs.map_or_else(
@@ -151,7 +159,7 @@ impl Work {
         )
     }
 
-    /// The number of clients at a time.
+    /// The number of concurrent clients.
     pub fn clients(&self) -> NonZeroU16 {
         match self.share {
             ShareMode::Fair => self.max_clients,
@@ -180,7 +188,8 @@ impl Work {
         }
     }
 
-    /// Returns the settings for the tests of other machines. `program` is this one: their built-in shell.
+    /// Returns the settings for running other machines' tests. `program` is this binary, which
+    /// serves as their built-in shell.
     pub fn settings(&self, program: Option<&Path>) -> WorkSettings {
         let days = |days: NonZeroU16| Duration::from_secs(u64::from(days.get()) * 24 * 60 * 60);
         let gib = |gib: NonZeroU32| u64::from(gib.get()) << 30;
@@ -196,9 +205,9 @@ impl Work {
             workspace_limit: gib(self.workspace_limit),
             workspace_age: days(self.workspace_days),
             clients: self.clients(),
-            patience: Patience {
+            timeouts: ClientTimeouts {
                 test: Duration::from_secs(self.max_test_seconds.get().into()),
-                ..Patience::default()
+                ..ClientTimeouts::default()
             },
             drain: Duration::from_secs(self.drain.into()),
             env: self.env.iter().map(variable).collect(),

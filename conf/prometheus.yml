@@ -9,6 +9,6 @@ scrape_configs:
       credentials_file: /etc/prometheus/peerd.token
     static_configs:
       - targets: ["127.0.0.1:9995"]
-        # The address is the same on every machine, so name each one.
+        # The address is the same on every machine, so give each one a distinct label.
         labels:
           instance: build7

@@ -1,4 +1,4 @@
-# No dependency has a known vulnerability.
+# Checks that no dependency has a known vulnerability.
 .ci/setup
 cargo deny --locked fetch db || skip "the database at github.com/RustSec/advisory-db"
 cargo deny --locked check --disable-fetch --hide-inclusion-graph advisories

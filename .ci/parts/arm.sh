@@ -1,4 +1,4 @@
-# The release for aarch64 has the verdicts of that for x86-64. qemu-user cannot test its confinement.
+# Checks that the aarch64 release gives the same results as x86-64. Confinement cannot be tested under qemu-user.
 format=/usr/lib/binfmt.d/qemu-aarch64.conf
 native=x86_64-unknown-linux-musl
 arm=aarch64-unknown-linux-musl

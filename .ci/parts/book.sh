@@ -1,4 +1,4 @@
-# All pages of the book, also those that need a real tree or a server.
+# Tests all pages of the book, including those that need a real tree or a server.
 need_v8_trees
 need_test262
 need_wpt

@@ -1,4 +1,4 @@
-# The packages install, and their programs need nothing of the system but /proc, /dev and /tmp. The workflows are valid.
+# Checks that the packages install, that their programs need only /proc, /dev and /tmp, and that the workflows are valid.
 need_programs dpkg-deb npm bwrap
 .ci/dist
 .ci/packages/test

@@ -1,4 +1,4 @@
-# The tests of ssh, Slurm and Remote Execution, with the one that waits for a time limit of Slurm.
+# Runs the ssh, Slurm and Remote Execution tests, including the one that waits for a Slurm job to time out.
 need_root
 need_buildgrid
 need_buildbox

@@ -1,4 +1,4 @@
-# Our FileCheck has the verdicts of the one that V8 uses.
+# Checks that our FileCheck gives the same results as the one that V8 uses.
 need_v8_trees
 python=$logs/python/bin/python
 [ -x "$python" ] || python3 -m venv "$logs/python" || skip "python3 with venv"

@@ -1,4 +1,4 @@
-# Each fuzz target, for a while.
+# Runs each fuzz target for a limited time.
 cargo +nightly --version >/dev/null 2>&1 || rustup toolchain install --profile minimal nightly || skip "nightly Rust"
 cargo fuzz --version >/dev/null 2>&1 || cargo install --locked --quiet cargo-fuzz || skip "cargo-fuzz"
 status=0

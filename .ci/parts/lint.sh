@@ -1,4 +1,4 @@
-# The checks of the code that .ci/run leaves out, because each builds it once more: the documentation, the fuzz targets,
+# The lints that .ci/run omits because each needs another build: the documentation, the fuzz targets,
 # other features and other systems.
 
 # With --examples, the dependencies have the features that they had for clippy, and are not checked again.

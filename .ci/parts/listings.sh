@@ -1,4 +1,4 @@
-# We list the same tests and commands as V8's own runner.
+# Checks that we list the same tests and commands as V8's upstream runner.
 need_v8_trees
 build_runner
 tests/conformance/listings.py "${v8_trees[@]}"

@@ -1,4 +1,4 @@
-# A twentieth of today's test262 on the built-in shell. Tests may fail, but the run must be complete, and `runner` must
+# Runs 5% of the latest test262 on the built-in shell. Tests may fail, but the run must be complete, and `runner` must
 # be able to read each test.
 tree=$logs/test262-newest
 rm -rf "$tree"

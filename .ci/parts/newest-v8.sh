@@ -1,4 +1,4 @@
-# The listings of V8's main branch, which is fetched anew each time. So this part fails once V8's runner changes in a
+# Checks the listings of V8's main branch. It is fetched every time, so this part fails once V8's runner changes in a
 # way that ours does not follow.
 tree=${FLOTILLA_V8_NEWEST:-$logs/v8-newest}
 [ -n "${FLOTILLA_V8_NEWEST:-}" ] || fetch_v8 refs/heads/main "$tree" ||

@@ -1,4 +1,4 @@
-# A sample of test262 on node has the verdicts of test262-harness.
+# Checks that a sample of test262 on node gives the same results as test262-harness.
 need_programs node npm
 need_test262
 [ -d "$logs/harness/node_modules/test262-harness" ] ||

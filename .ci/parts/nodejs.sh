@@ -1,4 +1,4 @@
-# Node's own tests have the listing and the verdicts of Node's runner.
+# Checks that the listing and results of Node's tests match those of Node's runner.
 need_root
 need_programs npm
 need_built_node_tree

@@ -1,4 +1,4 @@
-# Node 24 has the listing and the verdicts of Node's runner. Edits to its Python, and to that of V8 13.8, are followed.
+# Compares Node 24's listing and results with its runner's, and checks that edits to its Python or V8 13.8's take effect.
 need_root
 need_programs npm
 need_node_tree_of 24.21.0 "${FLOTILLA_NODE24_TREE:-}"

@@ -1,4 +1,4 @@
-# Installs the packages of Debian that the tests and the other parts need.
+# Installs the Debian packages that the tests and the other parts need.
 declare -A packages=(
   [bwrap]=bubblewrap [cc]=gcc [chromium]=chromium [curl]=curl [eu-stack]=elfutils [fusermount3]=fuse3 [gdb]=gdb
   [git]=git [ip]=iproute2 [jq]=jq [lldb]=lldb [munged]=munge [node]=nodejs [npm]=npm [openssl]=openssl [perl]=perl

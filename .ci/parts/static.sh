@@ -1,4 +1,4 @@
-# The static build passes the integration tests.
+# Checks that the static build passes the integration tests.
 need_buildgrid
 need_buildbox
 # Without optimization, zig's frames are so large that the built-in shell cannot recurse a thousand times.

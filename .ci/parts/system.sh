@@ -1,4 +1,4 @@
-# The tests that V8 has for its own runner, on ours.
+# Runs the system tests of V8's upstream runner against ours.
 need_v8_trees
 build_runner
 python3 tests/conformance/system_tests.py "$v8_tree"

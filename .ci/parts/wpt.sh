@@ -1,4 +1,4 @@
-# The Web Platform Tests have the results of Node's own runner, and a test of fetch passes with the real server.
+# Checks that Web Platform Tests results match those of Node's runner, and that a fetch test passes with the real server.
 need_programs npm python3
 need_node_tree_of 24.21.0 "${FLOTILLA_NODE24_TREE:-}"
 need_node_binary "$node_tree" "$node_version"

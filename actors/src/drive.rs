@@ -1,4 +1,4 @@
-//! Builds all parts of a run, waits for its end, and cleans up.
+//! Sets up all parts of a run, waits for it to finish, and cleans up.
 
 use std::cell::Cell;
 use std::io;
@@ -22,17 +22,17 @@ use flotilla_scheduler::{
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
-use super::local::{KILLED, LOCAL, LocalExecutor, ProcessGuards};
+use super::local::{KILL_TIMEOUT, LOCAL, LocalExecutor, ProcessGuards};
 use super::options::{RunError, RunOptions};
 use super::stop::StopSource;
-use super::terminal::{LOOK, Looked, RunTerminal};
+use super::terminal::{POLL_INTERVAL, RunTerminal, TerminalInput};
 
-/// Maximum time for tests to end after the first request to stop. This is well beyond the time that SIGTERM followed by
-/// SIGKILL takes, because a thread may hang in the kernel, reading from a server that is gone.
-const STOPPED: Duration = Duration::from_secs(15);
+/// How long tests may take to exit after the first stop request. SIGTERM followed by SIGKILL takes
+/// far less, but a thread may be stuck in the kernel, reading from an unreachable file server.
+const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Runs the tests to the end in a new actor system. Blocks. Call it on the main thread: see
-/// [`Orphans`].
+/// Runs the tests to completion in a new actor system, blocking the caller. Must be called on the
+/// main thread; see [`Orphans`].
 ///
 /// # Errors
 /// [`RunError`]. No test process is left behind in any case.
@@ -45,8 +45,8 @@ pub fn run(
     actix_rt::System::new().block_on(async {
         let result = drive(options, cases, reporters, stop).await;
         if result.is_err() {
-            // Lets actors that were created but have not started do so now. Otherwise they would start while the system
-            // is dropped, and panic.
+            // Lets actors that were created but have not started do so now. Otherwise they would
+            // start while the system is dropped, and panic.
             actix_rt::task::yield_now().await;
         }
         result
@@ -67,7 +67,7 @@ pub async fn drive(
     if options.jobs == 0 && options.peers.is_none() {
         return Err(RunError::Nowhere);
     }
-    // Signals, timers and actors all tell this task what has happened through one channel.
+    // Signals, timers and actors all report to this task through a single channel.
     let (events, mut incoming) = mpsc::unbounded_channel();
     let ctrl_z = stop
         .listen(events.clone())
@@ -80,8 +80,9 @@ pub async fn drive(
         timer.send_after(limit, RunEvent::Stop(StopRequest::TotalTimeout));
     }
 
-    // The reaper takes longest to start, so it comes first. The lister finds tests while the rest is built.
-    keep_child_status().map_err(cannot("learn how processes end"))?;
+    // The reaper is the slowest to start, so start it first. The lister then finds tests while the
+    // rest is set up.
+    keep_child_status().map_err(cannot("collect the exit status of child processes"))?;
     let id = RunId::random();
     let mut guards = ProcessGuards::start(&options, &id);
     let run = start_parts(&mut options, cases, reporters, &events)?;
@@ -93,7 +94,8 @@ pub async fn drive(
         run.scheduler.do_send(Candidates::UNKNOWN);
     }
 
-    // Tests start as soon as an executor has joined, and none may start before the reaper guards it.
+    // Tests start as soon as an executor has joined, and none may start before the reaper guards
+    // it.
     let notices = guards.wait_ready();
     run.scheduler.do_send(Join {
         lacks: options.lacks,
@@ -118,7 +120,7 @@ pub async fn drive(
         reaper: guards.reaper.as_mut(),
         aggregator: run.aggregator,
     };
-    let result = until_over(&mut incoming, &timer, &run.scheduler, terminal).await;
+    let result = wait_for_end(&mut incoming, &timer, &run.scheduler, terminal).await;
 
     // The tests are killed first, because the waits below may take a while.
     executor.kill().await;
@@ -142,12 +144,12 @@ fn local_share(options: &RunOptions) -> LocalShare {
     }
 }
 
-/// Returns the conversion of an error that keeps the run from doing `what`.
+/// Returns a function for `map_err` that reports a failure to do `what`.
 fn cannot(what: &'static str) -> impl FnOnce(io::Error) -> RunError {
     move |source| RunError::Prepare { what, source }
 }
 
-/// Returns how the tests on this machine are run.
+/// Returns the configuration of the local pool.
 fn pool_setup(
     options: &RunOptions,
     id: RunId,
@@ -174,7 +176,7 @@ fn pool_setup(
     }
 }
 
-/// Starts the parts that every run has: the aggregator, the scheduler that reports to it, and the watch on the engines.
+/// Starts the parts common to all runs: the aggregator, the scheduler and the input watch.
 fn start_parts(
     options: &mut RunOptions,
     cases: Arc<dyn Cases>,
@@ -199,7 +201,7 @@ fn start_parts(
     })
 }
 
-/// Starts the aggregator and the scheduler, which reports to it, and begins to list the tests.
+/// Starts the aggregator and the scheduler, and starts listing the tests.
 fn start_actors(
     options: &mut RunOptions,
     cases: Arc<dyn Cases>,
@@ -243,8 +245,8 @@ fn start_actors(
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
     let header = Box::new(std::mem::take(&mut options.header));
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
-    for news in options.unusable_peers.drain(..) {
-        aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
+    for update in options.unusable_peers.drain(..) {
+        aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(update)));
     }
     let recipient = aggregator.clone().recipient();
     let watch = DeathWatch::new("scheduler", events.clone());
@@ -253,10 +255,10 @@ fn start_actors(
     Ok((scheduler, aggregator))
 }
 
-/// Sends events to the run later. Time during which the run is paused does not count.
+/// Sends delayed events to the run. Time during which the run is paused does not count.
 struct RunTimer {
     events: UnboundedSender<RunEvent>,
-    /// For how long the run was paused, in all.
+    /// The total time for which the run has been paused.
     paused: Rc<Cell<Duration>>,
 }
 
@@ -265,7 +267,7 @@ impl RunTimer {
         let events = self.events.clone();
         let paused = Rc::clone(&self.paused);
         actix_rt::spawn(async move {
-            // After each sleep, the pauses that fell into it are made up for.
+            // After each sleep, sleep again for as long as the run was paused in the meantime.
             let mut rest = delay;
             while !rest.is_zero() {
                 let before = paused.get();
@@ -277,8 +279,8 @@ impl RunTimer {
     }
 }
 
-/// Waits for the end of the run, and does what the user at the terminal asks for.
-async fn until_over(
+/// Waits for the run to finish, while handling stop requests and terminal input.
+async fn wait_for_end(
     incoming: &mut UnboundedReceiver<RunEvent>,
     timer: &RunTimer,
     scheduler: &Addr<Scheduler>,
@@ -286,13 +288,13 @@ async fn until_over(
 ) -> Result<RunEnd, RunError> {
     let mut requests = 0;
     let mut broken = None;
-    let mut looks = actix_rt::time::interval(LOOK);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut polls = actix_rt::time::interval(POLL_INTERVAL);
+    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let event = tokio::select! {
             event = incoming.recv() => event,
-            _ = looks.tick() => {
-                let Looked { paused, quit } = terminal.look().await;
+            _ = polls.tick() => {
+                let TerminalInput { paused, quit } = terminal.poll().await;
                 timer.paused.set(timer.paused.get() + paused);
                 if !quit {
                     continue;
@@ -308,25 +310,32 @@ async fn until_over(
                 };
             }
             Some(RunEvent::Stop(request)) => {
-                // The user's first request ends tests gently, and any further one kills them. A reader that leaves is no
-                // request of the user: the same Ctrl-C often ends both.
+                // The user's first request terminates tests gracefully, and any later one kills
+                // them. A closed output pipe does not count as a request, because the same Ctrl-C
+                // often kills the reader too.
                 if request != StopRequest::ReaderLeft {
                     requests += 1;
                 }
-                // `do_send` is safe here: there are only a few requests per run, so the mailbox cannot fill.
+                // `do_send` is safe here: there are only a few requests per run, so the mailbox
+                // cannot fill.
                 scheduler.do_send(Stop {
                     reason: Some(request.reason()),
                     kill: requests > 1,
                 });
                 timer.send_after(
-                    if requests > 1 { KILLED } else { STOPPED },
-                    RunEvent::OutOfPatience,
+                    if requests > 1 {
+                        KILL_TIMEOUT
+                    } else {
+                        STOP_TIMEOUT
+                    },
+                    RunEvent::StopTimedOut,
                 );
             }
-            Some(RunEvent::OutOfPatience) => {
-                // The scheduler ends the run only when no lease is open. Losing the executor closes those of this machine.
+            Some(RunEvent::StopTimedOut) => {
+                // The scheduler only ends the run once no lease is outstanding. Declaring the local
+                // executor lost closes its leases.
                 let kind = ExecutorEventKind::Lost {
-                    reason: "its tests do not exit".into(),
+                    reason: "its tests did not exit".into(),
                 };
                 scheduler.do_send(ExecutorEvent {
                     executor: LOCAL,
@@ -335,9 +344,9 @@ async fn until_over(
             }
             Some(RunEvent::Died(actor)) => return Err(RunError::Died(actor)),
             Some(RunEvent::Broken(what)) => {
-                // The reports still get what is known.
+                // Keep going, so that the reporters still receive the results so far.
                 broken.get_or_insert(what);
-                timer.send_after(KILLED, RunEvent::OutOfPatience);
+                timer.send_after(KILL_TIMEOUT, RunEvent::StopTimedOut);
             }
             Some(RunEvent::SmokeTestFailed(reason)) => return Err(RunError::SmokeTest(reason)),
             None => return Err(RunError::Died("run's channel")),

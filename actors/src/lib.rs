@@ -1,11 +1,13 @@
-//! One run: listing, scheduling, executors and verdicts, wired together and watched.
+//! Runs a set of tests: wires up and supervises the lister, scheduler, executors and reporters.
 //!
-//! [`drive()`] is the place to begin. It starts the aggregator, the scheduler and this machine's executor, waits for the end
-//! of the run while it attends to signals and keys, and leaves no process behind.
+//! Start reading at [`drive()`]. It starts the aggregator, the scheduler and the local executor,
+//! handles signals and key presses until the run finishes, and ensures that no process is left
+//! behind.
 //!
-//! A local run needs nothing that is only for Linux. So this crate knows peers only as a
-//! [`PeerSource`](flotilla_scheduler::peers::PeerSource), and the sandbox only as a
-//! [`Sandbox`](flotilla_execution::sandbox::Sandbox). The caller puts either into the [`RunOptions`].
+//! A local run must not depend on anything Linux-specific, so this crate only sees peers through
+//! the [`PeerSource`](flotilla_scheduler::peers::PeerSource) trait and the sandbox through the
+//! [`Sandbox`](flotilla_execution::sandbox::Sandbox) trait. The caller supplies both in
+//! [`RunOptions`].
 
 mod drive;
 mod local;

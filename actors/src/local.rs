@@ -1,4 +1,4 @@
-//! This machine's executor, and the guards that end every process of its tests.
+//! The local executor, and the guards that clean up every process spawned by its tests.
 
 use std::io;
 use std::num::NonZeroUsize;
@@ -19,22 +19,23 @@ use crate::options::RunOptions;
 
 /// The executor number of this machine.
 pub(super) const LOCAL: ExecutorId = ExecutorId(0);
-/// Maximum time for killed tests to end: after the second request to stop, and after a run that broke off.
-pub(super) const KILLED: Duration = Duration::from_secs(3);
-/// Maximum time for the reaper to start before the first test does.
+/// How long killed tests may take to exit, after a second stop request or an aborted run.
+pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for the reaper to start before running the first test.
 const REAPER_START: Duration = Duration::from_secs(2);
 
-/// The means to reach the tests on this machine without the scheduler.
+/// A handle for controlling local tests directly, bypassing the scheduler.
 pub(super) enum LocalExecutor {
     /// The tests are children of this process.
     Pool(Arc<Control>),
     Sandbox(Box<dyn SandboxControl>),
     /// All tests run on peers.
-    Nobody,
+    Disabled,
 }
 
 impl LocalExecutor {
-    /// Starts the executor, which gets no leases until the scheduler has its [`Join`].
+    /// Starts the executor. It receives no leases until the returned [`Join`] is sent to the
+    /// scheduler.
     pub fn start(
         jobs: usize,
         setup: Setup,
@@ -51,9 +52,10 @@ impl LocalExecutor {
             orders,
         };
         let Some(jobs) = NonZeroUsize::new(jobs) else {
-            return Ok((Self::Nobody, join(0, 1, Nobody.start().recipient())));
+            return Ok((Self::Disabled, join(0, 1, NullExecutor.start().recipient())));
         };
-        // Without a queue, the verdict on a test is shown before the next one prints.
+        // With live output, don't queue tests, so that each verdict is shown before the next test
+        // prints anything.
         let credit = if setup.viewer.is_some() {
             jobs.get()
         } else {
@@ -75,16 +77,16 @@ impl LocalExecutor {
         Ok((executor, join(credit, max_heavy, orders)))
     }
 
-    /// Returns the last part of what each running test has printed.
+    /// Returns the tail of each running test's output.
     pub async fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
         match self {
             Self::Pool(control) => control.outputs(),
             Self::Sandbox(sandbox) => sandbox.outputs().await,
-            Self::Nobody => Vec::new(),
+            Self::Disabled => Vec::new(),
         }
     }
 
-    /// Stops the running tests and their clocks for as long as `wait` blocks.
+    /// Suspends the running tests and their timeouts while `wait` blocks.
     pub async fn while_paused(&self, wait: impl FnOnce()) {
         match self {
             Self::Pool(control) => {
@@ -96,50 +98,52 @@ impl LocalExecutor {
                 wait();
                 sandbox.resume();
             }
-            Self::Nobody => wait(),
+            Self::Disabled => wait(),
         }
     }
 
-    /// Kills the running tests. After an orderly run there are none.
+    /// Kills the running tests. There are none after a normal run.
     pub async fn kill(&self) {
         match self {
             Self::Pool(control) => control.stop(true),
             Self::Sandbox(sandbox) => sandbox.end().await,
-            Self::Nobody => {}
+            Self::Disabled => {}
         }
     }
 
-    /// Waits for the killed tests, and ends the processes that they have left. Returns whether all are gone.
+    /// Waits for the killed tests to exit, and kills any processes that they left behind. Returns
+    /// whether all are gone.
     fn clean_up(&self) -> bool {
         let Self::Pool(control) = self else {
             return true;
         };
-        let is_idle = control.await_idle(KILLED);
+        let is_idle = control.await_idle(KILL_TIMEOUT);
         let is_clean = control.end_orphans();
         is_idle && is_clean
     }
 }
 
-/// Stands in for the pool if no test will run on this machine.
-struct Nobody;
+/// Replaces the pool if no tests run on this machine.
+struct NullExecutor;
 
-impl Actor for Nobody {
+impl Actor for NullExecutor {
     type Context = Context<Self>;
 }
 
-impl Handler<Order> for Nobody {
+impl Handler<Order> for NullExecutor {
     type Result = ();
 
     fn handle(&mut self, _: Order, _: &mut Self::Context) {}
 }
 
-/// What makes sure that no process of a test outlives the run. A run goes on without either guard, and says so.
+/// Guards that ensure that no test process outlives the run. If either is unavailable, the run
+/// continues with a notice.
 pub(super) struct ProcessGuards {
-    /// Finds the processes that leave their test's group. The pool takes this over.
+    /// Finds processes that escape their test's process group. Ownership passes to the pool.
     pub orphans: Option<Orphans>,
-    /// Kills all processes of the run if this one is killed.
+    /// Kills all processes of the run if this process is killed.
     pub reaper: Option<ReaperGuard>,
-    /// Tells the user about a guard that is missing.
+    /// Notices about guards that are unavailable.
     notices: Vec<String>,
 }
 
@@ -188,14 +192,14 @@ impl ProcessGuards {
         std::mem::take(&mut self.notices)
     }
 
-    /// Ends all processes that are left of an executor whose tests were killed.
+    /// Cleans up all remaining processes, after the executor's tests have been killed.
     pub fn finish(self, executor: &LocalExecutor) {
         let all_gone = executor.clean_up();
         match self.reaper {
             Some(reaper) if all_gone => reaper.dismiss(),
             // Dropping the guard makes the reaper kill what is left.
             Some(_) => {
-                log::warn!("some processes do not exit; the reaper keeps trying to kill them");
+                log::warn!("some processes did not exit; the reaper will keep trying to kill them");
             }
             None => {}
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_execution::pool::Permits;
 use flotilla_execution::sandbox::Sandbox;
 use flotilla_history::KnownResults;
-use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerNews, RunHeader};
+use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerUpdate, RunHeader};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_scheduler::changes::WatchOptions;
@@ -24,24 +24,28 @@ pub struct RunOptions {
     pub root: ReadRoot,
     /// Number of tests that run at a time on this machine. 0: all tests run on peers.
     pub jobs: usize,
-    /// The [builds](flotilla_messages::Entry::build) that this machine cannot run. Only peers get their tests.
+    /// The [builds](flotilla_messages::Entry::build) that this machine cannot run. Their tests only
+    /// run on peers.
     pub lacks: Vec<u32>,
-    /// The command of the built-in shell. The test's arguments are appended to it; its program is an absolute path.
+    /// The command of the built-in shell. The test's arguments are appended to it; its program is
+    /// an absolute path.
     pub builtin: Vec<OsString>,
-    /// The environment of the tests. Nothing else is passed on.
+    /// The complete environment of the tests. Nothing else is inherited.
     pub env: Vec<(OsString, OsString)>,
     /// How tests are executed, here and on peers.
     pub exec: ExecSettings,
-    /// Keeps HEAVY tests and groups apart from those of other runs, through this machine's daemon.
+    /// Coordinates HEAVY tests and groups with other runs on this machine, through the local
+    /// daemon.
     pub permits: Option<Arc<Permits>>,
-    /// Whether serial tests on this machine get network namespaces of their own, and so run side by side. See
-    /// [`check_isolation`](flotilla_os::process::preparation::check_isolation).
+    /// Whether local serial tests run in separate network namespaces, and can therefore run
+    /// concurrently. See [`check_isolation`](flotilla_os::process::preparation::check_isolation).
     pub isolates_serial: bool,
-    /// Where the run creates its temporary directory; `None`: in that of the system.
+    /// Where the run creates its temporary directory. Defaults to the system's temporary directory.
     pub temp_dir: Option<PathBuf>,
-    /// Stop after this many unexpected outcomes. Flaky tests count as well if they make the run fail.
+    /// Stop after this many unexpected outcomes. Flaky tests count as well if they make the run
+    /// fail.
     pub exit_after_failures: Option<NonZeroU64>,
-    /// Which unexpected results of peers are confirmed on this machine before they count.
+    /// Which results from peers are confirmed before they are accepted.
     pub confirm_failures: ConfirmFailures,
     /// Which tests with unexpected outcomes are run again.
     pub reruns: Reruns,
@@ -49,35 +53,36 @@ pub struct RunOptions {
     pub flaky_fails: bool,
     /// Whether the run fails if `total_timeout` cuts tests off.
     pub timeout_fails: bool,
-    /// What the run leaves out of the selected tests.
+    /// The parts of the selection that the run omits.
     pub omissions: Vec<Omission>,
-    /// The run ends after this time; tests still running then get no verdict.
+    /// The timeout for the whole run. Tests that are still running when it expires have no verdict.
     pub total_timeout: Option<Duration>,
-    /// True if tests start in the order in which they are found, rather than the longest first.
+    /// Whether tests start in the order in which they are found, rather than longest first.
     pub unsorted: bool,
     /// The known durations of the tests.
     pub history: Option<KnownResults>,
-    /// The command that starts the [reaper](flotilla_os::process::reaper); the run's id is appended. Without one, the tests
-    /// outlive this process if it gets SIGKILL.
+    /// The command that starts the [reaper](flotilla_os::process::reaper); the run's id is
+    /// appended. Without one, the tests outlive this process if it gets SIGKILL.
     pub reaper: Option<Vec<OsString>>,
-    /// What happens with keys that are typed during the run.
+    /// How key presses during the run are handled.
     pub keys: TypedKeys,
-    /// Shows what tests on this machine print at once.
+    /// Streams the output of local tests as it is printed.
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// How the tests on this machine are confined, if they are.
     pub sandbox: Option<Box<dyn Sandbox>>,
-    /// The engines that must not change under the run.
+    /// The engines that must not change during the run.
     pub engines: WatchOptions,
     /// The peers that may run tests as well.
     pub peers: Option<Box<dyn PeerSource>>,
     /// Known peers that cannot be used, with the reasons. Only for the reports.
-    pub unusable_peers: Vec<PeerNews>,
+    pub unusable_peers: Vec<PeerUpdate>,
     /// The header of the reports.
     pub header: RunHeader,
 }
 
 impl RunOptions {
-    /// Creates the options of a plain run in `root`, with `jobs` tests at a time and an empty environment.
+    /// Creates default options for a run in `root`, with `jobs` concurrent tests and an empty
+    /// environment.
     pub fn new(root: ReadRoot, jobs: usize) -> Self {
         Self {
             root,
@@ -110,27 +115,28 @@ impl RunOptions {
     }
 }
 
-/// Why a run has no summary.
+/// An error that ends a run without a summary.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The system does not provide something that the run needs.
+    /// Setting up the run failed.
     #[error("cannot {what}: {source}")]
     Prepare {
-        /// What was attempted; reads well after "cannot".
+        /// The operation that failed, as a phrase that follows "cannot".
         what: &'static str,
-        /// The system's error.
+        /// The underlying OS error.
         source: io::Error,
     },
     /// There are neither jobs on this machine nor peers.
     #[error("no tests may run on this machine, and there are no peers")]
     Nowhere,
-    /// An actor that lives as long as the run has died; its name.
+    /// The named actor, which should live as long as the run, has died.
     #[error("internal error: the {0} stopped unexpectedly")]
     Died(&'static str),
-    /// An engine cannot run any test; its trial's [`failure`](flotilla_messages::SmokeTest::failure), with the engine's own message.
+    /// An engine cannot run any test. Contains the smoke test's
+    /// [`failure`](flotilla_messages::SmokeTest::failure) message, followed by the engine's output.
     #[error("{0}")]
     SmokeTest(String),
-    /// A part of the run cannot continue; the reason.
+    /// A part of the run cannot continue, for this reason.
     #[error("the run was aborted: {0}")]
     Broken(String),
 }

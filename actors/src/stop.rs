@@ -8,14 +8,17 @@ use flotilla_os::stdio::reader_left;
 use flotilla_scheduler::{RunEvent, StopRequest};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
-/// Where requests to stop come from.
+/// The source of stop requests.
 pub enum StopSource {
-    /// The signals of this process: SIGINT, SIGTERM and SIGHUP end the run, and stay caught after it; SIGTSTP (Ctrl-Z)
-    /// pauses it. SIGHUP and SIGTSTP stay ignored if they were when this process started (`nohup`).
+    /// This process's signals. SIGINT, SIGTERM and SIGHUP stop the run, and their handlers stay
+    /// installed afterwards. SIGTSTP (Ctrl-Z) pauses it. SIGHUP and SIGTSTP stay ignored if they
+    /// were ignored at startup (`nohup`).
     Signals {
-        /// Whether the run also ends, as by SIGINT, when nothing reads standard output anymore, if that is a pipe.
+        /// Whether the run also stops, as for SIGINT, when standard output is a pipe and its reader
+        /// goes away.
         with_reader: bool,
-        /// Returns the signal that came before the run began to listen, if one did. It stops the run like a later one.
+        /// Returns the signal, if any, that arrived before the run started listening. It stops the
+        /// run just like a later one.
         earlier: Box<dyn FnOnce() -> Option<StopReason>>,
     },
     /// Any other sender.
@@ -23,8 +26,8 @@ pub enum StopSource {
 }
 
 impl StopSource {
-    /// Forwards every request to `run`. Must be called inside an actix `System`. The returned value must live as long as
-    /// the run.
+    /// Forwards every request to `run`. Must be called inside an actix `System`. The returned value
+    /// must live as long as the run.
     pub(super) fn listen(self, run: UnboundedSender<RunEvent>) -> io::Result<CtrlZ> {
         match self {
             Self::Signals {

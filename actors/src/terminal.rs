@@ -1,4 +1,4 @@
-//! The user at the terminal: Ctrl-Z, and the keys that show something or end the run.
+//! Handles terminal input during a run: Ctrl-Z, and the keys that show status or stop the run.
 
 use std::time::{Duration, Instant};
 
@@ -11,8 +11,8 @@ use tokio::sync::oneshot;
 
 use crate::local::LocalExecutor;
 
-/// The time between two looks at the terminal.
-pub(super) const LOOK: Duration = Duration::from_millis(100);
+/// How often the terminal is polled.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What a key does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,8 +23,8 @@ enum Key {
     Quit,
 }
 
-/// Returns the keys among bytes that were read at once. If there is anything else, none counts: it is text that was
-/// pasted, or the sequence of a special key, whose letters mean nothing.
+/// Parses the bytes of a single read as key presses. If any byte is not a known key, all are
+/// ignored: the input is then pasted text or an escape sequence, whose letters are not commands.
 fn keys(bytes: &[u8]) -> Vec<Key> {
     let key = |byte: &u8| match byte {
         b't' => Some(Key::Tests),
@@ -40,16 +40,16 @@ fn keys(bytes: &[u8]) -> Vec<Key> {
         .unwrap_or_default()
 }
 
-/// What a look at the terminal has brought.
+/// The result of polling the terminal.
 #[derive(Debug, Default)]
-pub(super) struct Looked {
-    /// For how long the run was paused.
+pub(super) struct TerminalInput {
+    /// How long the run was paused.
     pub(super) paused: Duration,
-    /// Whether the user wants to end the run.
+    /// Whether the user asked to stop the run.
     pub(super) quit: bool,
 }
 
-/// The terminal of a run, and the parts of the run that it needs.
+/// A run's terminal, with the handles needed to pause the run and report its status.
 pub(super) struct RunTerminal<'a> {
     pub(super) ctrl_z: CtrlZ,
     pub(super) executor: &'a LocalExecutor,
@@ -58,11 +58,11 @@ pub(super) struct RunTerminal<'a> {
 }
 
 impl RunTerminal<'_> {
-    /// Does what the user has asked for since the last look.
-    pub(super) async fn look(&mut self) -> Looked {
-        let mut looked = Looked::default();
+    /// Handles the user's input since the last poll.
+    pub(super) async fn poll(&mut self) -> TerminalInput {
+        let mut input = TerminalInput::default();
         if self.ctrl_z.is_wanted() {
-            looked.paused = self.pause().await;
+            input.paused = self.pause().await;
         }
         let typed = self
             .reaper
@@ -75,18 +75,19 @@ impl RunTerminal<'_> {
                 Key::Counts => AggregatorMsg::Event(EventKind::Asked(Asked::Counts)),
                 Key::Help => AggregatorMsg::Event(EventKind::Asked(Asked::Keys)),
                 Key::Quit => {
-                    looked.quit = true;
+                    input.quit = true;
                     continue;
                 }
             };
             self.aggregator.do_send(asked);
         }
-        looked
+        input
     }
 
-    /// Pauses the tests and stops this process, until a shell resumes it. Returns how long that was.
+    /// Pauses the tests and suspends this process until the shell resumes it. Returns the length of
+    /// the pause.
     async fn pause(&mut self) -> Duration {
-        // The display must be gone before the shell prints its prompt.
+        // Clear the progress display before the shell prints its prompt.
         let (resume, resumed) = oneshot::channel();
         let _ = self.aggregator.send(Pause { resumed }).await;
         let begun = Instant::now();

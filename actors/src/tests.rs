@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use flotilla_messages::{
-    Arg, CaseId, Event, EventKind, ExecSettings, Outcome, PeerNews, PeerPart, Reporter, RunEnd,
+    Arg, CaseId, Event, EventKind, ExecSettings, Outcome, PeerRole, PeerUpdate, Reporter, RunEnd,
     RunHeader, StopReason, Summary, TestReport, Unrunnable,
 };
 use flotilla_runtime::DeathWatch;
@@ -128,9 +128,9 @@ fn the_header_comes_first_and_then_what_is_known_of_unusable_peers() {
         unused_rules: vec!["a rule".into()],
         ..RunHeader::default()
     };
-    let bob = PeerNews {
+    let bob = PeerUpdate {
         peer: "bob".into(),
-        part: PeerPart::Out {
+        part: PeerRole::Out {
             reason: "it is gone".into(),
         },
     };
@@ -211,8 +211,8 @@ fn a_stop_request_ends_running_tests_and_counts_the_unrun_ones() {
         }
     };
     let begun = Instant::now();
-    // One job only: each further test that starts would send another request. The first request gives the shell a
-    // second.
+    // One job only: each further test that starts would send another request. The first request
+    // gives the shell a second.
     let mut options = options();
     options.jobs = 1;
     let (result, incoming) = run_fake(options, Fake::scripts(5, "exec sleep 60"), at, stop);

@@ -1,4 +1,5 @@
-//! Checks that nothing is left when a run is ended from outside, with the real program and real signals.
+//! Checks that nothing is left when a run is ended from outside, with the real program and real
+//! signals.
 #![cfg(target_os = "linux")]
 #![expect(
     clippy::unwrap_used,
@@ -50,8 +51,8 @@ impl Run {
         Self { dir, child }
     }
 
-    /// Writes a script, and returns its command. It is not executed directly, which fails while a child that another
-    /// test has just forked still has it open.
+    /// Writes a script, and returns its command. It is not executed directly, which fails while a
+    /// child that another test has just forked still has it open.
     fn script(dir: &Path, name: &str, text: &str) -> String {
         let path = dir.join(name);
         fs::write(&path, text).unwrap();
@@ -129,9 +130,9 @@ const LEAVES: &str = "(setsid sh -c ': > '$1'/begun'$$';";
 /// The end of the script, which waits until the grandchild's file exists.
 const AWAITS: &str = "while [ ! -e $1/begun$$ ]; do :; done";
 
-/// Returns commands for four tests that do not end by themselves: a plain one, one whose grandchild left the session,
-/// one with a daemon (already orphaned, in its own session), and one that ignores signals. The directory holds their
-/// scripts.
+/// Returns commands for four tests that do not end by themselves: a plain one, one whose grandchild
+/// left the session, one with a daemon (already orphaned, in its own session), and one that ignores
+/// signals. The directory holds their scripts.
 fn stubborn() -> (tempfile::TempDir, String) {
     let dir = tempfile::tempdir().unwrap();
     let scripts = [
@@ -249,8 +250,9 @@ fn a_second_interrupt_kills_at_once() {
         let mut run = Run::start(&commands, 4);
         run.await_begun(4);
         let begun = Instant::now();
-        // Two signals of the same kind may be merged, so they are repeated until the run ends: as a held key repeats,
-        // since a process that gets them faster than it handles them does nothing else.
+        // Two signals of the same kind may be merged, so they are repeated until the run ends: as a
+        // held key repeats, since a process that gets them faster than it handles them does nothing
+        // else.
         while run.child.try_wait().unwrap().is_none() {
             kill_process(run.pid(), Signal::INT).ok();
             assert!(
@@ -265,7 +267,8 @@ fn a_second_interrupt_kills_at_once() {
         assert_eq!(run.processes(), []);
         took
     };
-    // Without a second signal, the test that ignores SIGTERM would get one second. A busy machine gets three attempts.
+    // Without a second signal, the test that ignores SIGTERM would get one second. A busy machine
+    // gets three attempts.
     assert!((0..3).any(|_| attempt() < Duration::from_millis(950)));
 }
 

@@ -1,6 +1,8 @@
-//! Checks that no name of a released version has gone, as docs/reference/compatibility.md promises.
+//! Checks that every name from a released version still exists, as docs/reference/compatibility.md
+//! promises.
 //!
-//! `tests/released/VERSION/names.txt` lists the options, the keys of settings files and the fields of events of a version.
+//! `tests/released/VERSION/names.txt` lists the options, settings keys and event fields of that
+//! version.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +11,7 @@ use clap::{Command, CommandFactory};
 use serde_json::Value;
 
 use super::reference::resolve;
-use super::{agrees, stored_schema};
+use super::{assert_up_to_date, stored_schema};
 use crate::{peerd, runner};
 
 #[test]
@@ -25,8 +27,8 @@ fn every_name_of_a_released_version_still_exists() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     for version in std::fs::read_dir(released).unwrap() {
         let file = version.unwrap().path().join("names.txt");
-        // The list of a version is written once, when its directory is new.
-        agrees(file.to_str().unwrap(), |stored| match stored {
+        // A version's list is generated only once, when its directory is first created.
+        assert_up_to_date(file.to_str().unwrap(), |stored| match stored {
             "" => names.iter().map(|name| format!("{name}\n")).collect(),
             _ => stored.to_owned(),
         });
@@ -39,8 +41,8 @@ fn every_name_of_a_released_version_still_exists() {
     }
 }
 
-/// Adds a line for each spelling of each option, such as `runner why --json`. Subcommands that take the options of a run
-/// would repeat them all, so what the parent has is left out.
+/// Adds a line for each spelling of each option, such as `runner why --json`. If a subcommand
+/// accepts all of its parent's options, they are not repeated.
 fn add_command(names: &mut BTreeSet<String>, path: &str, command: &Command, of_parent: &[String]) {
     let mut spellings = Vec::new();
     for arg in command.get_arguments() {
@@ -62,8 +64,8 @@ fn add_command(names: &mut BTreeSet<String>, path: &str, command: &Command, of_p
     }
 }
 
-/// Adds a line for each key and each fixed value below a part of a schema, such as `peerd: work share "fair"`. `within` has
-/// the definitions that lead there, since a definition may contain itself.
+/// Adds a line for each key and each constant under `part` of a schema, such as `peerd: work share
+/// "fair"`. `within` lists the enclosing definitions, to stop at recursive ones.
 fn add_keys(
     names: &mut BTreeSet<String>,
     path: &str,
@@ -96,7 +98,7 @@ fn add_keys(
         .filter_map(Value::as_array)
         .flatten()
     {
-        // Each type of event has fields of its own.
+        // Each event type has different fields, so include the type in their names.
         let path = match alternative["properties"]["type"]["const"].as_str() {
             Some(event) => format!("{path} {event}"),
             None => path.to_owned(),

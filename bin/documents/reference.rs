@@ -1,4 +1,4 @@
-//! Writes the options of commands, and the keys of settings files, as Markdown for the book's reference.
+//! Renders command-line options and settings keys as Markdown for the book's reference.
 
 use std::fmt::Write;
 use std::sync::LazyLock;
@@ -7,18 +7,18 @@ use clap::{Arg, Command};
 use regex::Regex;
 use serde_json::Value;
 
-/// A default that a text of help names in brackets, with what follows the word `default`.
+/// Matches `[default...]` in help text, capturing what follows the word `default`.
 static BRACKETED_DEFAULT: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\.?\s+\[default([^\]]+)\]").unwrap());
 
-/// An option in a text of help, such as `-j` or `--order=likely`.
+/// Matches an option in help text, such as `-j` or `--order=likely`.
 static OPTION: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\B--?[a-zA-Z][a-z0-9-]*(=[a-z0-9_-]+(,[a-z]+)*)?\b").unwrap());
 
-/// Words in single quotes, with what is between the quotes.
+/// Matches single-quoted text, capturing what is between the quotes.
 static QUOTATION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\B'([^'`]+)'\B").unwrap());
 
-/// Returns the options of a command: a section for each heading of its help.
+/// Renders a command's options, with one section per help heading.
 pub fn options(command: &Command) -> String {
     let mut sections: Vec<(&str, String)> = Vec::new();
     for arg in visible_arguments(command) {
@@ -34,8 +34,8 @@ pub fn options(command: &Command) -> String {
         .collect()
 }
 
-/// Returns a section for each subcommand, and for each of theirs. A command's section leaves out the options that the commands
-/// above it have too, so that they are described once.
+/// Renders a section for each subcommand, recursively. Options shared with a parent command are
+/// omitted, so that each is described once.
 pub fn subcommands(mut program: Command) -> String {
     program.build();
     let mut text = String::new();
@@ -74,7 +74,7 @@ fn add_subcommands(
     }
 }
 
-/// Returns the ways to call a command, one on each line.
+/// Returns a command's usage lines.
 fn usage(command: &Command) -> String {
     let usage = command.clone().render_usage().to_string();
     let lines: Vec<&str> = usage
@@ -91,9 +91,9 @@ fn visible_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
         .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
 }
 
-/// Returns an option as an item of a list, with its values below it.
+/// Renders an option as a list item, with its possible values nested below it.
 fn option(arg: &Arg) -> String {
-    // An option without a long name shows its short one by itself.
+    // `Arg`'s `Display` already prints the short name if there is no long one.
     let short = arg.get_long().and(arg.get_short());
     let short = short.map(|short| format!("-{short}, "));
     let spelling = format!("{}{arg}", short.unwrap_or_default());
@@ -119,8 +119,8 @@ fn option(arg: &Arg) -> String {
     item + "\n"
 }
 
-/// Returns the keys that a JSON schema describes: first those at the top of the file, then a section for each table.
-/// `level` is the mark of a section's heading, such as `##`.
+/// Renders the keys in a JSON schema: top-level keys first, then a section for each table. `level`
+/// is the Markdown prefix for section headings, such as `##`.
 pub fn keys(schema: &Value, level: &str) -> String {
     keys_of_table(schema, schema, "", level)
 }
@@ -138,7 +138,7 @@ fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> St
             (format!("[[{prefix}{name}]]"), element)
         } else {
             write!(items, "- `{name}` ({}): {description}", kind(form)).unwrap();
-            if let Some(default) = telling_default(key) {
+            if let Some(default) = notable_default(key) {
                 write!(items, " Default: `{default}`.").unwrap();
             }
             items.push('\n');
@@ -161,7 +161,7 @@ pub fn resolve<'a>(schema: &'a Value, part: &'a Value) -> &'a Value {
     }
 }
 
-/// Returns what a key accepts, in the words of TOML.
+/// Describes the values that a key accepts, using TOML's type names.
 fn kind(form: &Value) -> String {
     let alternatives = ["oneOf", "anyOf", "enum", "type"];
     if let Some(all) = alternatives.iter().find_map(|key| form[key].as_array()) {
@@ -180,22 +180,24 @@ fn kind(form: &Value) -> String {
     }
 }
 
-/// Returns the default of a key, unless it is only "off" or "empty".
-fn telling_default(key: &Value) -> Option<String> {
+/// Returns a key's default, unless it is `false` or empty.
+fn notable_default(key: &Value) -> Option<String> {
     let default = key.get("default")?.to_string();
-    let is_telling = !["false", "[]", "{}"].contains(&default.as_str());
-    is_telling.then_some(default)
+    let is_notable = !["false", "[]", "{}"].contains(&default.as_str());
+    is_notable.then_some(default)
 }
 
-/// Turns a text of help into one paragraph of Markdown.
+/// Converts help text to a single Markdown paragraph.
 fn prose(help: &str) -> String {
-    // Help names some defaults in brackets. Here each is a sentence, like those that clap and the schemas know.
+    // Turn a handwritten `[default: ...]` into a sentence, to match the defaults from clap and the
+    // schemas.
     let help = BRACKETED_DEFAULT.replace_all(help, ". Default$1");
     let paragraphs: Vec<String> = help.split("\n\n").map(sentences).collect();
     paragraphs.join(" ")
 }
 
-/// Turns a paragraph of help into sentences of Markdown: options and quotations become code, and nothing else becomes markup.
+/// Converts one paragraph of help to Markdown. Options and quoted text become code spans, and other
+/// markup is escaped.
 fn sentences(paragraph: &str) -> String {
     let one_line = paragraph.split_whitespace().collect::<Vec<_>>().join(" ");
     let one_line = QUOTATION.replace_all(&one_line, "`$1`");

@@ -2,7 +2,8 @@
 
 use std::process::ExitCode;
 
-/// With musl's allocator, runs take a fifth longer than with glibc's. With glibc, mimalloc would only cost memory.
+/// Runs are about 20% slower with musl's allocator than with glibc's. On glibc, mimalloc would only
+/// use more memory.
 #[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

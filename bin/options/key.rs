@@ -1,4 +1,4 @@
-//! The names of a setting: `work.jobs` for `--set`, `FLOTILLA_WORK__JOBS` in the environment.
+//! Looks up settings by name: `work.jobs` for `--set`, or `FLOTILLA_WORK__JOBS` in the environment.
 
 use std::str::FromStr;
 
@@ -6,7 +6,7 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_options::{Declared, Item, in_files};
 use toml::{Table, Value};
 
-/// The prefix of our environment variables.
+/// The prefix of Flotilla's environment variables.
 pub const PREFIX: &str = "FLOTILLA_";
 
 /// A section of a file, or a whole file without sections.
@@ -16,18 +16,18 @@ pub struct Section {
     pub name: &'static str,
     /// The section's options.
     pub options: &'static [Item],
-    /// How the entries of its tables are named in variables.
+    /// How table entries are spelled in environment variable names.
     pub entries: Entries,
 }
 
-/// What follows the name of a table in the name of a variable.
+/// How to interpret the part of an environment variable's name that follows the table name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entries {
-    /// The entry's name as it is: `FLOTILLA_WORK__ENV__TZ`.
+    /// The entry name, unchanged: `FLOTILLA_WORK__ENV__TZ`.
     Verbatim,
-    /// The entry's name in capitals: `FLOTILLA_LOG__LEVELS__TRUST`.
+    /// The entry name, converted to lower case: `FLOTILLA_LOG__LEVELS__TRUST`.
     Lowercase,
-    /// Keys and further tables, as in a file: `FLOTILLA_RUNNER__LAUNCH__SSH__HOSTS`.
+    /// A path of nested keys, as in a file: `FLOTILLA_RUNNER__LAUNCH__SSH__HOSTS`.
     Nested,
 }
 
@@ -42,40 +42,40 @@ impl Section {
     }
 }
 
-/// A setting, found by one of its names.
+/// Identifies a setting, or one entry of a table-valued setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingKey {
     /// The section's name.
     pub section: &'static str,
     /// The option.
     pub option: Declared,
-    /// The names that lead to one entry of a table; empty for the whole option.
+    /// The path to an entry within a table. Empty if the key refers to the whole option.
     pub entry: Vec<String>,
 }
 
-/// Why the text of a variable or of `--set` is no setting.
+/// An error in a setting from an environment variable or `--set`.
 #[derive(Debug, thiserror::Error)]
 pub enum SettingError {
-    /// The text has no equals sign.
+    /// The argument has no equals sign.
     #[error("not SECTION.KEY=VALUE")]
     Syntax,
     /// There is no such setting.
     #[error("unknown setting{hint}")]
     Unknown {
-        /// The nearest one, as a question.
+        /// A "did you mean" suggestion, or an empty string.
         hint: String,
     },
-    /// The value is no text.
+    /// The value is not valid UTF-8.
     #[error("not UTF-8")]
     NotText,
-    /// The setting does not take this value.
+    /// The value is invalid for this setting.
     #[error("{}", .0.message())]
     Value(#[source] toml::de::Error),
 }
 
 impl SettingKey {
-    /// Finds the setting in `sections` by its section and key; `same` compares a known name with the given part.
-    /// `read_entry` splits what follows them.
+    /// Looks up a setting by section and key. `same` compares a known name with one of the `parts`,
+    /// and `read_entry` splits the remainder into an entry path.
     fn find<'a>(
         sections: &[Section],
         mut parts: impl Iterator<Item = &'a str>,
@@ -102,7 +102,8 @@ impl SettingKey {
         })
     }
 
-    /// Finds the setting of a variable, such as `FLOTILLA_WORK__JOBS` or `FLOTILLA_LOG__LEVELS__TRUST`.
+    /// Looks up the setting for an environment variable, such as `FLOTILLA_WORK__JOBS` or
+    /// `FLOTILLA_LOG__LEVELS__TRUST`.
     pub fn from_variable(sections: &[Section], name: &str) -> Option<Self> {
         let parts = name.strip_prefix(PREFIX)?.splitn(3, "__");
         let read_entry = |entries, entry: &str| match entries {
@@ -121,10 +122,10 @@ impl SettingKey {
         )
     }
 
-    /// The setting of a name such as `work.jobs` or `log.levels.trust`.
+    /// Looks up a setting by its dotted name, such as `work.jobs` or `log.levels.trust`.
     ///
     /// # Errors
-    /// There is no such setting; the text suggests the nearest one.
+    /// Fails if there is no such setting. The error suggests the closest match.
     pub fn named(sections: &[Section], name: &str) -> Result<Self, SettingError> {
         let parts = name.trim().splitn(3, '.');
         let found = Self::find(
@@ -141,12 +142,12 @@ impl SettingKey {
         })
     }
 
-    /// Reads a value of this setting: as TOML (`4`, `true`, `["a:1"]`), else as a plain string, else as a
-    /// comma-separated list.
-    /// `check` decides whether the sections accept it.
+    /// Parses a value for this setting and wraps it in a table. Tries TOML (`4`, `true`,
+    /// `["a:1"]`), then a plain string, then a comma-separated list, and returns the first that
+    /// `check` accepts.
     ///
     /// # Errors
-    /// Why `check` rejects the value's first reading.
+    /// If `check` rejects every interpretation, returns the error for the first.
     pub fn table(
         &self,
         text: &str,
@@ -162,7 +163,7 @@ impl SettingKey {
             let table = self.around(value);
             check(table.clone()).map(|()| table)
         };
-        // The error of the first reading is the most useful one.
+        // Keep the first error, which is the most useful.
         let mut result = try_value(parsed.unwrap_or_else(|| written.clone()));
         for value in [written, Value::Array(list)] {
             result = result.or_else(|first| try_value(value).map_err(|_| first));
@@ -187,14 +188,14 @@ impl std::fmt::Display for SettingKey {
     }
 }
 
-/// The names of the variables of all settings.
+/// Returns the environment variable name of every setting.
 pub fn variables(sections: &[Section]) -> Vec<String> {
     names(sections, |section, key| {
         format!("{PREFIX}{}__{}", upper(section), upper(key))
     })
 }
 
-/// `; did you mean 'work.jobs'?`, or nothing.
+/// Returns a suggestion such as `; did you mean 'work.jobs'?`, or an empty string.
 pub fn hint_for(name: &str, known: &[String]) -> String {
     hint(nearest(name, known.iter().map(String::as_str)))
 }
@@ -211,7 +212,7 @@ fn names(sections: &[Section], name: impl Fn(&str, &str) -> String) -> Vec<Strin
     names
 }
 
-/// Returns a key as it is written in the name of a variable.
+/// Converts a key to its spelling in an environment variable name.
 pub fn upper(text: &str) -> String {
     text.to_ascii_uppercase().replace('-', "_")
 }

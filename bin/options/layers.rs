@@ -13,16 +13,16 @@ use toml::{Table, Value};
 
 use super::key::{PREFIX, Section, SettingError, SettingKey, hint_for, variables};
 
-/// One source of settings. It was read into its types before, so that errors have a place: the crate `config` reports
-/// none.
+/// One source of settings. Each layer is validated against the settings types before merging,
+/// because the `config` crate does not report where an error is.
 pub type Layer = Table;
 
-/// Merges layers, the first one lowest, and reads the result. The rules of `sections` say which lists are appended and
-/// which keys exclude one another.
+/// Merges layers, given in order of increasing precedence, and deserializes the result. The rules
+/// in `sections` specify which lists are appended and which keys are mutually exclusive.
 ///
 /// # Errors
 /// [`ConfigError::Layers`], which should not happen if `T` accepts each layer.
-pub fn lay<T: DeserializeOwned>(
+pub fn merge_layers<T: DeserializeOwned>(
     sections: &[Section],
     layers: Vec<Layer>,
 ) -> Result<T, ConfigError> {
@@ -45,7 +45,7 @@ pub fn lay<T: DeserializeOwned>(
     Ok(builder.build()?.try_deserialize()?)
 }
 
-/// Applies the rules of a section. The crate `config` only replaces keys of a lower layer by those of an upper one.
+/// Applies a section's `append` and `clears` rules. The `config` crate can only override keys.
 fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [Layer]) {
     for option in all(options) {
         let key = option.key();
@@ -71,9 +71,9 @@ fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [
     }
 }
 
-/// The layers of the environment, one for each variable, and one warning for each variable with our prefix that is not
-/// a setting. `sections` are those of this program; `foreign` accepts variables to skip: those of another program, and
-/// those that are not meant as settings.
+/// Returns one layer per environment variable, and a warning for each variable that has our prefix
+/// but is not a setting. `sections` are this program's sections. Variables for which `foreign`
+/// returns true are skipped: they belong to the other program, or are not settings.
 ///
 /// # Errors
 /// [`ConfigError::Variable`]
@@ -85,7 +85,8 @@ pub fn environment(
 ) -> Result<(Vec<Layer>, Vec<String>), ConfigError> {
     let mut layers = Vec::new();
     let mut warnings = Vec::new();
-    // Sorted, because the environment has no defined order: FLOTILLA_LOG__LEVELS__TRUST overrides FLOTILLA_LOG__LEVELS.
+    // Sorted, because the environment has no defined order: FLOTILLA_LOG__LEVELS__TRUST overrides
+    // FLOTILLA_LOG__LEVELS.
     for (name, value) in BTreeMap::from_iter(environment) {
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else {
             continue;
@@ -114,10 +115,12 @@ pub fn environment(
     Ok((layers, warnings))
 }
 
-/// Reads a file both as `T`, which checks its keys, and as a plain table; `None` if there is no such file.
+/// Reads a file both as `T`, which validates its keys, and as a plain table. Returns `None` if the
+/// file does not exist.
 ///
 /// # Errors
-/// [`ConfigError::Read`], and [`ConfigError::Content`] with the line and column of what `T` does not accept.
+/// [`ConfigError::Read`], or [`ConfigError::Content`] with the line and column of the invalid
+/// setting.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<(T, Table)>, ConfigError> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
@@ -139,12 +142,12 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<(T, Table)>, Conf
     parse(path, &text).map(Some)
 }
 
-/// Parses the text of a file as [`read`] does.
+/// Like [`read`], for a file whose contents are already in memory.
 ///
 /// # Errors
 /// [`ConfigError::Content`]
 pub fn parse<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(T, Table), ConfigError> {
-    // As `T` first: its errors have line and column.
+    // Parse as `T` first, because those errors include the line and column.
     let read = toml::from_str::<T>(text).and_then(|typed| Ok((typed, text.parse()?)));
     read.map_err(|error| ConfigError::Content {
         path: path.to_owned(),
@@ -152,8 +155,8 @@ pub fn parse<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(T, Table),
     })
 }
 
-/// Returns the text of an error. After an unknown key, serde lists all known ones, which are dozens; if one of them is
-/// similar, only that one is named.
+/// Formats a TOML error. For an unknown key, serde lists dozens of valid ones; if one is a close
+/// match, suggest only that one.
 fn with_nearest_key(error: &toml::de::Error) -> String {
     let text = error.to_string().trim_end().to_owned();
     let Some((unknown, known)) = error.message().split_once(", expected one of ") else {
@@ -169,33 +172,34 @@ fn with_nearest_key(error: &toml::de::Error) -> String {
     }
 }
 
-/// Why the configuration of either program cannot be used. Each variant names the place of the fault.
+/// A configuration error in either program. Each variant identifies where the problem is.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The file is there but cannot be read.
+    /// The file exists but cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The file has an unknown key or a value of the wrong type, sets what it must not, or is not TOML.
+    /// The file is not valid TOML, or contains an unknown key, a value of the wrong type or a
+    /// forbidden setting.
     #[error("cannot use {}: {detail}", path.display())]
     Content {
         /// The file.
         path: PathBuf,
-        /// What is wrong, with line, column and the line itself.
+        /// The error message, with the line, column and source line.
         detail: String,
     },
-    /// The file was found, not given, and belongs to neither the user nor root.
-    #[error("cannot use {}: it belongs to another user (uid {uid}); {way_out}", path.display())]
+    /// The file was discovered automatically, and is owned by neither the current user nor root.
+    #[error("cannot use {}: it belongs to another user (uid {uid})\nhelp: {way_out}", path.display())]
     OtherOwner {
         /// The file.
         path: PathBuf,
         /// The file's owner.
         uid: u32,
-        /// What the user can do.
+        /// How the user can fix this.
         way_out: &'static str,
     },
     /// The file has no such profile.
@@ -234,10 +238,10 @@ pub enum ConfigError {
     Path {
         /// The option's name.
         option: &'static str,
-        /// The path, with the bytes in question escaped.
+        /// The path, with invalid bytes escaped.
         path: String,
     },
-    /// The command line's options cannot be written as TOML: a number is out of TOML's range.
+    /// The command-line options cannot be serialized as TOML because a number is out of range.
     #[error("cannot use the options: {0}")]
     Options(#[from] toml::ser::Error),
     /// The layers cannot be merged.

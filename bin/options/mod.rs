@@ -1,4 +1,5 @@
-//! How both programs merge the layers of their settings. `flotilla-options` declares the options.
+//! Layered settings for `runner` and `peerd`. The options themselves are declared with
+//! `flotilla-options`.
 //!
 //! ```text
 //!   defaults < file < profile < environment < command line       (runner.toml has profiles, peerd.toml has none)
@@ -8,10 +9,10 @@ mod key;
 mod layers;
 
 pub use key::{Entries, Section, SettingError, SettingKey, hint_for, upper};
-pub use layers::{ConfigError, Layer, environment, lay, parse, read};
+pub use layers::{ConfigError, Layer, environment, merge_layers, parse, read};
 
-/// Names options by their fields, which the compiler checks, and gives their ids in clap:
-/// `option_ids!(Args: tests, settings.jobs)` is `&["tests", "jobs"]`.
+/// Converts field paths to clap argument ids, checking at compile time that the fields exist:
+/// `option_ids!(Args: tests, settings.jobs)` expands to `&["tests", "jobs"]`.
 macro_rules! option_ids {
     (@last $field:ident) => { stringify!($field) };
     (@last $group:ident $($rest:ident)+) => { option_ids!(@last $($rest)+) };

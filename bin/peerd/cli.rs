@@ -21,7 +21,8 @@ use crate::peerd::config::{self, Set};
                   Exit codes: 0 success, 1 failure, 2 bad option or unknown command."
 )]
 pub struct PeerdCli {
-    /// Directory for identity, trust and settings [default: FLOTILLA_HOME, or flotilla in the user's data directory].
+    /// Directory for identity, trust and settings [default: FLOTILLA_HOME, or flotilla in the
+    /// user's data directory].
     #[arg(long, value_name = "DIR", global = true)]
     pub home: Option<PathBuf>,
 
@@ -35,21 +36,21 @@ pub struct PeerdCli {
 pub enum Command {
     /// Create the home directory and this machine's identity if they do not exist.
     Setup,
-    /// Start the daemon in the background and wait until it is ready. On a new machine, this also creates the identity. If the
-    /// daemon is already running, nothing happens, and the exit code is 0.
+    /// Start the daemon in the background and wait until it is ready. On a new machine, also create
+    /// the identity. If the daemon is already running, do nothing and exit with code 0.
     #[command(after_help = config::help())]
     Start(ServeArgs),
     /// Run the daemon in the foreground.
     #[command(after_help = config::help())]
     Run(RunArgs),
-    /// Let running tests end, stop the daemon and wait until it has exited.
+    /// Let running tests finish, stop the daemon and wait for it to exit.
     Stop(StopArgs),
-    /// Let running tests end and restart the daemon, or start it if it is not running.
+    /// Let running tests finish and restart the daemon, or start it if it is not running.
     #[command(after_help = config::help())]
     Restart(RestartArgs),
-    /// Stop taking tests from other machines, or take them again. Tests that are running may end.
+    /// Stop or resume accepting tests from other machines. Running tests are allowed to finish.
     Drain {
-        /// Whether to stop taking tests. After a restart, the daemon takes tests again.
+        /// Whether to stop accepting tests. A restarted daemon accepts tests again.
         #[arg(value_name = "STATE", default_value = "on")]
         state: DrainState,
     },
@@ -65,39 +66,46 @@ pub enum Command {
     },
     /// Print this machine's fingerprint.
     Fingerprint,
-    /// Pair this machine with others: run this on each of them at the same time and compare the codes.
+    /// Pair this machine with others: run this on each of them at the same time and compare the
+    /// codes.
     Pair {
-        /// Pair only with this machine, given by name, fingerprint or address. Across networks, it must be the address.
+        /// Pair only with this machine, given by name, fingerprint or address. Across networks, it
+        /// must be the address.
         #[arg(value_name = "HOST")]
         host: Option<String>,
     },
-    /// Trust a machine's key, and the keys that this machine approves. Asks first if the key was revoked.
+    /// Trust a machine's key, and the keys which that machine approves. Prompts if the key was
+    /// revoked.
     #[command(alias = "trust")]
     Approve {
-        /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or a PEM file with a public key.
+        /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or
+        /// a PEM file with a public key.
         #[arg(value_name = "FINGERPRINT|FILE")]
         key: PathBuf,
 
-        /// Do not ask, even if this machine or a trusted one has revoked the key.
+        /// Do not prompt, even if this machine or a trusted one has revoked the key.
         #[arg(long)]
         force: bool,
     },
     /// Stop trusting a key, and block it even if others approve it.
     Revoke {
-        /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a unique prefix of at least 6 digits.
+        /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a
+        /// unique prefix of at least 6 digits.
         #[arg(value_name = "NAME|FINGERPRINT")]
         key: String,
     },
-    /// Show everything known about other machines, such as who trusts whom through which keys. Also works without the daemon.
+    /// Show everything known about other machines, such as who trusts whom through which keys. Also
+    /// works without the daemon.
     Peers(PeersArgs),
-    /// Show the daemon and its peers: which are usable, and what to do about the others.
+    /// Show the daemon and its peers: which are usable, and how to fix the others.
     Status(StatusArgs),
     /// Watch the cluster in this terminal: machines, runs, trust.
     Top,
-    /// Watch the cluster in a browser: print and open a one-time login URL. Turns the page on if it is off.
+    /// Watch the cluster in a browser: print and open a one-time login URL. Enables the page if
+    /// necessary.
     Web(WebArgs),
-    /// Check the stored inputs of peers, and discard damaged files; the exit code is 1 if there are any. Works with or
-    /// without the daemon.
+    /// Check the inputs stored for peers and discard damaged files; exit with code 1 if there are
+    /// any. Works with or without the daemon.
     Verify,
     /// Print completions for a shell.
     Completions(CompletionsArgs),
@@ -105,7 +113,7 @@ pub enum Command {
     Man(ManArgs),
 }
 
-/// The options of a daemon that starts.
+/// Options for starting the daemon.
 #[derive(Clone, Debug, Args)]
 pub struct ServeArgs {
     /// Override a setting of peerd.toml for this start, such as work.jobs=4. May be repeated.
@@ -129,10 +137,10 @@ pub struct RunArgs {
     pub background: bool,
 }
 
-/// The options of a daemon that stops.
+/// Options for stopping the daemon.
 #[derive(Debug, Args)]
 pub struct StopArgs {
-    /// Do not wait for running tests (work.drain). Their clients run them again.
+    /// Do not wait for running tests (work.drain). Their clients will rerun them.
     #[arg(long)]
     pub now: bool,
 }
@@ -140,11 +148,11 @@ pub struct StopArgs {
 /// `peerd restart`.
 #[derive(Debug, Args)]
 pub struct RestartArgs {
-    /// The options of the old daemon.
+    /// How to stop the old daemon.
     #[command(flatten)]
     pub stop: StopArgs,
 
-    /// The options of the new one.
+    /// How to start the new daemon.
     #[command(flatten)]
     pub serve: ServeArgs,
 }
@@ -152,16 +160,16 @@ pub struct RestartArgs {
 /// The argument of `peerd drain`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DrainState {
-    /// Start no more tests.
+    /// Stop starting new tests.
     On,
-    /// Take tests again.
+    /// Accept tests again.
     Off,
 }
 
 /// `peerd peers`.
 #[derive(Debug, Args)]
 pub struct PeersArgs {
-    /// Show all machines that are not trusted, not just 20. Implied by --json.
+    /// Show all untrusted machines, not just 20. Implied by --json.
     #[arg(long)]
     pub all: bool,
     /// Print JSON, one object per line.
@@ -176,7 +184,7 @@ pub struct StatusArgs {
     #[arg(long)]
     pub json: bool,
 
-    /// Repeat every second until Ctrl-C.
+    /// Refresh every second until Ctrl-C.
     #[arg(long)]
     pub watch: bool,
 

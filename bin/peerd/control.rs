@@ -1,8 +1,9 @@
-//! `start`, `stop`, `restart` and `drain`: controls the daemon from another process.
+//! `start`, `stop`, `restart` and `drain`: controlling the daemon from another process.
 //!
-//! A daemon that is started in the background writes the line `ready PID FINGERPRINT` to its standard output when its ports
-//! answer. Until then, its standard error is copied to that of the command. Then it closes both. If its output ends
-//! without that line, it has failed, and its standard error has the reason.
+//! A daemon started in the background writes the line `ready PID FINGERPRINT` to stdout once its
+//! ports accept connections, and then closes stdout and stderr. Until then, its stderr is forwarded
+//! to the command's stderr. If stdout closes without that line, startup has failed and the reason
+//! is on stderr.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -25,9 +26,9 @@ use crate::peerd::logging::Logs;
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::{self, config, print, web};
 
-/// How long the Local port may take to answer.
+/// The timeout for a response from the Local port.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often to check whether the daemon has ended.
+/// How often to check whether the daemon has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts a daemon in the background.
@@ -41,20 +42,21 @@ pub fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
 
 /// Stops the daemon of this home; if `now` is set, without draining.
 pub fn stop(home: &Home, now: bool) -> Result<(), CommandError> {
-    let pid = end(home, now)?;
+    let pid = shut_down(home, now)?;
     print(&format!("peerd has stopped (pid {pid})\n"))
 }
 
-/// Stops the daemon, if one runs, and starts a new one.
+/// Stops the daemon, if it is running, and starts a new one.
 pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandError> {
     peerd::refuse_root(args.allow_root)?;
-    // With a bad configuration, the old daemon keeps running. Warnings are left to the new one.
+    // Load the configuration first, so that an invalid one leaves the old daemon running. The new
+    // daemon prints any warnings.
     let settings = config::load(home, std::env::vars_os(), &args.set)?.settings;
     if let (Ok(Some(_)), Ok(Some(held))) = (home.daemon(), home.ports()) {
         check_start(home, &settings, held)
             .map_err(|error| CommandError::NotRestarted(error.into()))?;
     }
-    match end(home, now) {
+    match shut_down(home, now) {
         Ok(pid) => print(&format!("peerd has stopped (pid {pid})\n"))?,
         Err(StopError::NotRunning) => {}
         Err(error) => return Err(error.into()),
@@ -62,7 +64,8 @@ pub fn restart(home: &Home, args: &ServeArgs, now: bool) -> Result<(), CommandEr
     start(home, args)
 }
 
-/// Checks that a new daemon would get its token and its TCP ports, once the old one has released `held`.
+/// Checks that a new daemon could read its token and bind its TCP ports once the old one has
+/// released `held`.
 fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<(), CommandError> {
     let held = [held.local, Some(held.work), Some(held.status), held.web];
     for (section, address) in [
@@ -74,7 +77,8 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
         if let Some(address) = address
             && held.iter().flatten().all(|held| held.port() != address.port())
             && let Err(source) = TcpListener::bind(address)
-            // Without IPv6, `[::]` fails in other ways, and the daemon falls back to IPv4.
+            // Without IPv6, binding `[::]` fails with other errors. Ignore those, since the daemon
+            // falls back to IPv4.
             && (!address.ip().is_unspecified() || matches!(source.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied))
         {
             return Err(ServeError::Listen {
@@ -91,7 +95,7 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
     Ok(())
 }
 
-/// Begins or ends draining.
+/// Starts or stops draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
     let daemon = Online::require(home)?;
     daemon.ask(async |client| {
@@ -101,19 +105,19 @@ pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
             .map_err(OnlineError::from)
     })?;
     print(if on {
-        "peerd is draining: it starts no more tests until `peerd drain off`\n"
+        "peerd is draining: it will not start new tests until `peerd drain off`\n"
     } else {
         "peerd accepts tests again\n"
     })
 }
 
-/// Asks the daemon to end, and waits until it has ended. Returns its pid.
-fn end(home: &Home, now: bool) -> Result<u32, StopError> {
+/// Asks the daemon to shut down and waits for it to exit. Returns its pid.
+fn shut_down(home: &Home, now: bool) -> Result<u32, StopError> {
     let identity = home.identity()?;
     let Some(pid) = home.daemon()? else {
         return Err(StopError::NotRunning);
     };
-    let mut patience = END_TIMEOUT;
+    let mut timeout = END_TIMEOUT;
     let question = if now {
         Question::Shutdown
     } else {
@@ -121,11 +125,11 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
     };
     match request_shutdown(home, identity, question) {
         Ok(Answer::Draining { seconds }) => {
-            // A restart must go on even if nobody reads this.
+            // A restart must continue even if stdout is closed.
             let _ = print(&format!(
                 "waiting up to {seconds} s for running tests (--now does not wait)\n"
             ));
-            patience += Duration::from_secs(seconds.into());
+            timeout += Duration::from_secs(seconds.into());
         }
         Ok(_) => {}
         Err(why) => {
@@ -133,12 +137,12 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
             terminate(home, pid)?;
         }
     }
-    let limit = Instant::now() + patience;
+    let limit = Instant::now() + timeout;
     while home.daemon()? == Some(pid) {
         if Instant::now() > limit {
-            return Err(StopError::StillRuns {
+            return Err(StopError::StillRunning {
                 pid,
-                waited: patience,
+                waited: timeout,
             });
         }
         std::thread::sleep(POLL_INTERVAL);
@@ -146,7 +150,7 @@ fn end(home: &Home, now: bool) -> Result<u32, StopError> {
     Ok(pid)
 }
 
-/// Why the daemon could not be asked to shut down.
+/// Why the shutdown request could not be delivered.
 #[derive(Debug, thiserror::Error)]
 enum ShutdownError {
     #[error(transparent)]
@@ -161,7 +165,7 @@ enum ShutdownError {
     Silent(Endpoint),
 }
 
-/// Sends the request to shut down to the Local port.
+/// Sends the shutdown request to the Local port.
 fn request_shutdown(
     home: &Home,
     identity: Identity,
@@ -180,22 +184,22 @@ fn request_shutdown(
     answer.unwrap_or(Err(ShutdownError::Silent(local)))
 }
 
-/// Sends SIGTERM to the daemon, but never to another process that got the same pid later.
+/// Sends SIGTERM to the daemon, but never to another process that has reused its pid.
 fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     let failed = |why| StopError::Signal { pid, why };
     let named = i32::try_from(pid)
         .ok()
         .and_then(Pid::from_raw)
         .ok_or(failed(Errno::SRCH))?;
-    // The process is opened first, and only then found to be the daemon. If the daemon ended in between and its pid was
-    // given away, the signal would go to the ended process, which is harmless.
+    // Open the pidfd first, then check that the process is the daemon. If the daemon exits in
+    // between and its pid is reused, the signal goes to the dead process, which is harmless.
     let process = match pidfd_open(named, PidfdFlags::empty()) {
         Err(Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
         Err(Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
         opened => opened.map_err(failed)?,
     };
     let held = home.held_by(pid);
-    // The daemon still runs, so the opened process is the daemon, unless it runs on another machine.
+    // If the daemon is still running, the pidfd refers to it, unless it runs on another machine.
     if home.daemon()? != Some(pid) {
         return Ok(());
     }
@@ -208,26 +212,26 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     }
 }
 
-/// How long a daemon may take until its ports answer.
+/// How long a daemon may take to become ready.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long to wait for the rest of its standard error once it is ready or has ended.
+/// How long to wait for the rest of the daemon's stderr once it is ready or has exited.
 const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the daemon could not be started in the background.
 #[derive(Debug, thiserror::Error)]
 pub enum LaunchError {
-    /// The process cannot be started.
+    /// The process cannot be spawned.
     #[error("cannot start the daemon: {0}")]
     Spawn(#[from] io::Error),
-    /// The daemon printed the reason itself, and ended with this exit code.
+    /// The daemon printed the reason itself and exited with this code.
     #[error("the daemon failed to start")]
     Refused(ExitCode),
-    /// The daemon ended without giving a reason.
+    /// The daemon exited without giving a reason.
     #[error("the daemon exited before it was ready: {0}")]
     Ended(ExitStatus),
-    /// The daemon's ports did not answer in time.
+    /// The daemon did not become ready in time.
     #[error("the daemon was not ready within {} s and was killed", READY_TIMEOUT.as_secs())]
-    Late,
+    TimedOut,
 }
 
 /// A daemon that is ready.
@@ -238,10 +242,10 @@ pub struct Launched {
     pub fingerprint: String,
 }
 
-/// Starts the daemon in the background and waits until its ports answer.
+/// Starts the daemon in the background and waits until it is ready.
 pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     let mut command = Command::new(flotilla_os::machine::program_path()?);
-    // Absolute, as the daemon leaves the current directory.
+    // The path must be absolute because the daemon changes its working directory.
     command
         .arg("--home")
         .arg(std::path::absolute(home.path())?)
@@ -252,7 +256,8 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     for set in &args.set {
         command.arg("--set").arg(set.to_string());
     }
-    // A service manager that started this command waits for it, not for the daemon.
+    // A service manager that started this command waits for the command, so the daemon must not
+    // notify it.
     command.env_remove("NOTIFY_SOCKET");
     let mut child = command
         .stdin(Stdio::null())
@@ -279,7 +284,7 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
         Err(_) => {
             child.kill()?;
             child.wait()?;
-            return Err(LaunchError::Late);
+            return Err(LaunchError::TimedOut);
         }
     };
     let has_messages = copy_result.recv_timeout(STDERR_TIMEOUT).unwrap_or(false);
@@ -291,7 +296,8 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     }
 
     let status = child.wait()?;
-    // Any other end, such as a signal, has no message of its own.
+    // Only these exit codes mean that the daemon printed the reason. Report any other exit, such as
+    // by a signal.
     let code = status.code().and_then(|code| u8::try_from(code).ok());
     match code.map(ExitCode::from) {
         Some(code @ (ExitCode::Failed | ExitCode::Usage)) if has_messages => {
@@ -301,7 +307,8 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
     }
 }
 
-/// The fingerprint in the line by which the daemon with this pid reports that it is ready; `None` for any other line.
+/// Parses the `ready` line of the daemon with this pid and returns its fingerprint; `None` for any
+/// other line.
 fn fingerprint_of_ready(line: &str, pid: u32) -> Option<&str> {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
@@ -310,25 +317,27 @@ fn fingerprint_of_ready(line: &str, pid: u32) -> Option<&str> {
     }
 }
 
-/// Copies the daemon's standard error to that of this command. Returns whether there was any text.
+/// Forwards the daemon's stderr to this command's stderr. Returns whether there was any output.
 fn copy_to_stderr(mut errors: impl Read) -> bool {
     let mut any = false;
     let mut buffer = [0; 4096];
     while let Ok(count @ 1..) = errors.read(&mut buffer) {
         any = true;
-        // An error is ignored: the daemon's log has the messages too.
+        // Best-effort: the messages are also in the daemon's log.
         let _ = io::stderr().write_all(&buffer[..count]);
     }
     any
 }
 
-/// In the daemon: leaves the terminal's session, so that neither its end nor its Ctrl-C reaches the daemon.
+/// Called in the daemon: leaves the terminal's session, so that neither a hangup nor Ctrl-C reaches
+/// the daemon.
 pub fn leave_session() {
     // Fails if this process already leads a session, which serves the same purpose.
     let _ = rustix::process::setsid();
 }
 
-/// In the daemon: reports to the command that started it that it is ready, and detaches from it.
+/// Called in the daemon: reports readiness to the command that spawned it, and detaches from that
+/// command.
 pub fn report_ready(logs: &Logs, fingerprint: &Fingerprint) {
     logs.detach();
     let reported = (|| -> io::Result<()> {
@@ -337,7 +346,8 @@ pub fn report_ready(logs: &Logs, fingerprint: &Fingerprint) {
             .write(true)
             .open("/dev/null")?;
         std::env::set_current_dir("/")?;
-        // Standard error is closed first, so that the command has all messages when it reads the line.
+        // Close stderr first, so that the command has received every message by the time it reads
+        // the `ready` line.
         rustix::stdio::dup2_stderr(&nothing)?;
         let mut out = io::stdout().lock();
         let written =

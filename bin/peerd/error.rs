@@ -21,11 +21,11 @@ use crate::peerd::logging::LogError;
 use crate::peerd::online::OnlineError;
 use flotilla_net::host::HostError;
 
-/// How long an ending daemon waits for its links to close.
+/// How long the daemon waits for its links to close during shutdown.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long `stop` waits for the daemon's end once it has drained; longer than [`CLOSE_TIMEOUT`].
+/// How long `stop` waits for the daemon to exit after draining; longer than [`CLOSE_TIMEOUT`].
 pub const END_TIMEOUT: Duration = Duration::from_secs(30);
-/// The minimum length of the token of `/metrics`.
+/// The minimum length of the `/metrics` token.
 pub const MIN_TOKEN_CHARS: usize = 16;
 
 /// Why a command failed.
@@ -34,71 +34,75 @@ pub enum CommandError {
     /// The home directory cannot be read or written.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// There is no single known key with the given digits.
+    /// The given digits do not identify exactly one known key.
     #[error(transparent)]
     Name(#[from] FingerprintError),
-    /// The key with this fingerprint is not on disk, and only a daemon hears other machines.
-    #[error("unknown key {0}; start the daemon to find other machines: `peerd start`")]
+    /// The key with this fingerprint is not on disk, and only a running daemon discovers other
+    /// machines.
+    #[error("unknown key {0}\nhelp: run `peerd start` to discover other machines")]
     NoKey(Fingerprint),
-    /// A machine was to be approved by its host name.
+    /// The user tried to approve a machine by its host name.
     #[error(
-        "any machine can call itself {name}: run `peerd pair {name}`, or `peerd approve {digits}` if `peerd fingerprint` \
-         prints these digits there"
+        "any machine can call itself {name}\nhelp: run `peerd pair {name}`, or `peerd approve {digits}` if `peerd fingerprint` \
+         prints these digits on that machine"
     )]
-    OnlyNamed {
+    ApprovalByName {
         /// The name.
         name: String,
         /// The first digits of the fingerprint of a machine with that name.
         digits: String,
     },
-    /// A word that is neither a fingerprint nor clearly a file.
-    #[error("{0} is not a fingerprint; if you mean a file, write ./{0}")]
+    /// The argument is neither a fingerprint nor clearly a file.
+    #[error("{0} is not a fingerprint\nhelp: if you mean a file, write ./{0}")]
     BareName(String),
-    /// A revoked key was to be approved, and nobody has confirmed that. The text says who revoked it.
-    #[error("not approved: the key was {0}; if you are sure that it is not stolen, pass --force")]
-    Revoked(String),
-    /// A person has to compare codes.
+    /// Approving a revoked key was not confirmed. The string describes who revoked it.
     #[error(
-        "pairing needs a terminal, because people compare a code; in scripts, run `peerd approve` on both machines with \
+        "not approved: the key was {0}\nhelp: if you are sure that it is not stolen, pass --force"
+    )]
+    Revoked(String),
+    /// Pairing is interactive, but stdin is not a terminal.
+    #[error(
+        "pairing needs a terminal, because you have to compare a code\nhelp: in scripts, run `peerd approve` on both machines with \
          the output of `peerd fingerprint` from the other one"
     )]
     NoTerminal,
-    /// `top` has nothing to draw on.
-    #[error("top needs a terminal; in scripts, use `peerd status --json`")]
+    /// `top` is not running in a terminal.
+    #[error("top needs a terminal\nhelp: in scripts, use `peerd status --json`")]
     NoScreen,
-    /// The daemon has not turned its page on.
-    #[error("the daemon could not turn the cluster page on; `peerd log` has the reason")]
+    /// The daemon did not enable the cluster page.
+    #[error("the daemon could not turn the cluster page on\nhelp: run `peerd log` to see why")]
     NoPage,
-    /// The machine to pair with has no address.
+    /// The machine to pair with cannot be resolved.
     #[error("cannot find {host}: {source}")]
     NoHost {
-        /// The machine as it was named.
+        /// The host as the user specified it.
         host: String,
-        /// Why it has none.
+        /// Why the lookup failed.
         source: HostError,
     },
-    /// Several machines have the name of the one to pair with: the name, and the keys of two of them.
-    #[error("several machines are called {0}: give the fingerprint, {1} or {2}")]
+    /// The name of the machine to pair with is ambiguous. Holds the name and two of the matching
+    /// keys.
+    #[error("several machines are called {0}\nhelp: specify a fingerprint: {1} or {2}")]
     SeveralHosts(String, Fingerprint, Fingerprint),
     /// The name of the machine to pair with is invalid.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// Pairing has ended without success.
+    /// Pairing failed.
     #[error("{0}")]
     NotPaired(String),
-    /// The change of trust was refused.
+    /// The trust change was rejected.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// No home directory was given, and there is no default for one.
-    #[error("no home directory: set --home or FLOTILLA_HOME")]
+    /// No home directory was given, and there is no default.
+    #[error("no home directory\nhelp: pass --home or set FLOTILLA_HOME")]
     NoHome,
-    /// A daemon runs; only it may change the files then.
-    #[error("peerd has just started (pid {0}); try again")]
+    /// A daemon is running, so only the daemon may modify the files.
+    #[error("peerd has just started (pid {0})\nhelp: try again")]
     Running(u32),
-    /// No daemon runs.
-    #[error("peerd is not running; start it with `peerd start`")]
+    /// No daemon is running.
+    #[error("peerd is not running\nhelp: start it with `peerd start`")]
     NotRunning,
-    /// The daemon cannot be asked, or refuses.
+    /// A request to the daemon failed or was rejected.
     #[error(transparent)]
     Online(#[from] OnlineError),
     /// The configuration cannot be used.
@@ -110,11 +114,11 @@ pub enum CommandError {
     /// The daemon cannot run.
     #[error(transparent)]
     Serve(#[from] ServeError),
-    /// A daemon runs already, with other settings than those given.
+    /// `--set` was given, but a daemon is already running.
     #[error(
-        "peerd is already running (pid {0}); --set needs a new start: `peerd restart --set ...`"
+        "peerd is already running (pid {0})\nhelp: to apply --set, run `peerd restart --set ...`"
     )]
-    AlreadySet(u32),
+    SetWhileRunning(u32),
     /// The daemon cannot be started in the background.
     #[error(transparent)]
     Launch(#[from] LaunchError),
@@ -132,7 +136,7 @@ pub enum CommandError {
     Workspace(#[from] WorkspaceError),
     /// Stored inputs are damaged.
     #[error(
-        "found damaged files, which the next run that needs them replaces; if this happens again, check the disk"
+        "found damaged files; the next run that needs them will replace them\nhelp: if this happens again, check the disk"
     )]
     Damaged,
     /// The log does not exist, or cannot be read.
@@ -153,7 +157,8 @@ impl From<AskError> for CommandError {
 }
 
 impl CommandError {
-    /// Whether the user has the message already: a daemon that does not start prints the reason itself.
+    /// Whether the error has already been printed: a daemon that fails to start prints the reason
+    /// itself.
     pub fn is_reported(&self) -> bool {
         matches!(self, Self::Launch(LaunchError::Refused(_)))
     }
@@ -162,25 +167,25 @@ impl CommandError {
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Config(ConfigError::Option { .. }) => ExitCode::Usage,
-            // The daemon's own exit code: it got this command's options.
+            // Pass on the daemon's exit code, since it was given this command's options.
             Self::Launch(LaunchError::Refused(code)) => *code,
             _ => ExitCode::Failed,
         }
     }
 }
 
-/// Why the daemon does not run, or has ended.
+/// Why the daemon failed to start or stopped running.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
     /// The daemon would run as root.
     #[error(
-        "refusing to run as root, since peerd takes programs from the network and needs no privileges; use another user or --allow-root"
+        "refusing to run as root, since peerd runs programs from the network and needs no privileges\nhelp: run it as another user, or pass --allow-root"
     )]
     Root,
     /// The home cannot be claimed, for example because another daemon runs on it.
     #[error(transparent)]
     Claim(#[from] ClaimError),
-    /// The daemon cannot start to serve.
+    /// The daemon cannot start serving.
     #[error(transparent)]
     Start(#[from] StartError),
     /// A port cannot be opened.
@@ -195,21 +200,21 @@ pub enum ServeError {
         /// The system's error.
         source: io::Error,
     },
-    /// This file has no usable token for `/metrics`.
+    /// This file does not contain a usable `/metrics` token.
     #[error(
         "cannot use {}: the token must be one word of at least {MIN_TOKEN_CHARS} ASCII characters; \
          remove the file to get a new one",
         .0.display()
     )]
     Token(PathBuf),
-    /// The token of `/metrics` is in the installed system.
+    /// The `/metrics` token is in a system directory, which tests can read.
     #[error(
         "cannot use {}: tests from other machines can read system directories; \
          set web.metrics-token to a file in peerd's home",
         .0.display()
     )]
     TokenExposed(PathBuf),
-    /// A part of the daemon has ended. The rest then ends too.
+    /// A component of the daemon has died, which shuts down the rest.
     #[error("shutting down, because the {0} has failed")]
     Died(&'static str),
     /// Signal handlers cannot be installed.
@@ -220,13 +225,13 @@ pub enum ServeError {
 /// Why a daemon was not stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum StopError {
-    /// No daemon runs.
+    /// No daemon is running.
     #[error("peerd is not running")]
     NotRunning,
     /// The home cannot be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// The system refuses to send the signal.
+    /// The signal could not be sent.
     #[error("cannot signal the daemon (pid {pid}): {why}")]
     Signal {
         /// The daemon's process.
@@ -234,15 +239,17 @@ pub enum StopError {
         /// The system's error.
         why: rustix::io::Errno,
     },
-    /// The daemon runs on another machine that shares the home's disk.
-    #[error("the daemon (pid {pid}) runs on another machine that shares this home; stop it there")]
+    /// The daemon is running on another machine that shares the home directory.
+    #[error(
+        "the daemon (pid {pid}) runs on another machine that shares this home\nhelp: stop it there"
+    )]
     Elsewhere {
         /// The daemon's process on that machine.
         pid: u32,
     },
-    /// The daemon does not end in time.
+    /// The daemon did not exit in time.
     #[error("the daemon (pid {pid}) is still running after {} s", waited.as_secs())]
-    StillRuns {
+    StillRunning {
         /// The daemon's process.
         pid: u32,
         /// How long the command has waited.

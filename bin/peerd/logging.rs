@@ -1,8 +1,9 @@
-//! Writes the log to its file, and in the foreground also to standard error.
+//! The daemon's logger. Writes to the log file and, in the foreground, also to stderr.
 //!
-//! A line looks like `2026-11-22T21:03:35.123Z warn  link: ...`. Control characters are escaped, because much of the
-//! text comes from other machines. The daemon survives lines that cannot be written: they are counted, and the next
-//! line that can be written reports how many were lost. A full file is renamed to `FILE.1`.
+//! A line looks like `2026-11-22T21:03:35.123Z warn  link: ...`. Control characters are escaped,
+//! because much of the text comes from other machines. Write failures are not fatal: lost lines are
+//! counted, and the count is logged with the next successful write. A full file is rotated to
+//! `FILE.1`.
 
 use std::fmt::Write as _;
 use std::fs::{File, Metadata, OpenOptions};
@@ -18,11 +19,11 @@ use log::{LevelFilter, Record};
 
 use crate::peerd::config;
 
-/// The prefix of the crates whose modules are the parts of the daemon.
+/// The prefix of the crates whose modules make up the daemon.
 const CRATES: &str = "flotilla_";
-/// The modules that are separate parts, each after those that it is in. Any other module belongs to
-/// the part named after its crate.
-const PARTS: &[&str] = &[
+/// Modules that log under their own component name, with parents listed before their children. Any
+/// other module logs under the name of its crate.
+const COMPONENTS: &[&str] = &[
     "daemon::local",
     "daemon::registry",
     "daemon::status",
@@ -58,21 +59,21 @@ pub enum LogError {
         /// The system's error.
         source: io::Error,
     },
-    /// A logger is installed already.
+    /// A logger is already installed.
     #[error("cannot start logging: {0}")]
     Started(#[from] log::SetLoggerError),
 }
 
-/// The log lines that standard error gets.
+/// Which log lines also go to stderr.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Terminal {
-    /// The lines of the file, or those of the level in FLOTILLA_LOG.
+    /// The same lines as the file, or those at the level in FLOTILLA_LOG.
     All,
-    /// Warnings and worse, for `peerd start`, until [`Logs::detach`].
+    /// Warnings and errors, for `peerd start`, until [`Logs::detach`].
     Warnings,
 }
 
-/// The running log.
+/// A handle to the installed logger.
 #[derive(Debug)]
 pub struct Logs {
     file: Arc<LogFile>,
@@ -80,7 +81,7 @@ pub struct Logs {
 }
 
 impl Logs {
-    /// Opens the file, makes its directory if that is missing, and starts logging.
+    /// Opens the file, creating its directory if necessary, and installs the logger.
     ///
     /// # Errors
     /// [`LogError`].
@@ -107,19 +108,19 @@ impl Logs {
             let on = Arc::clone(&on);
             fern::Output::call(move |record| {
                 if on.load(Ordering::Relaxed) {
-                    // An error is ignored: the file has the line.
+                    // Best-effort: the line is also in the file.
                     let _ = io::stderr().write_all(record.args().to_string().as_bytes());
                 }
             })
         });
-        in_one_order(fern::Dispatch::new().chain(to_file).chain(to_terminal))
+        serialized(fern::Dispatch::new().chain(to_file).chain(to_terminal))
             .format(|out, _, record| out.finish(format_args!("{}", line(record))))
             .apply()?;
         std::panic::set_hook(Box::new(|panic| log::error!("panic: {panic}")));
         Ok(Self { file, terminal: on })
     }
 
-    /// Opens the file again by its name, after it was renamed. Keeps the old one if that fails.
+    /// Reopens the file by path after it has been renamed. Keeps the old file if that fails.
     pub fn reopen(&self) {
         match self.file.reopen() {
             Ok(()) => log::info!("log reopened"),
@@ -133,11 +134,11 @@ impl Logs {
     }
 }
 
-/// A file that lines are appended to.
+/// An append-only log file with rotation.
 #[derive(Debug)]
 struct LogFile {
     path: PathBuf,
-    /// The size in bytes that the file does not grow beyond.
+    /// The maximum file size, in bytes.
     limit: u64,
     state: Mutex<State>,
 }
@@ -145,9 +146,9 @@ struct LogFile {
 #[derive(Debug)]
 struct State {
     file: File,
-    /// Lines that could not be written since the last one that could.
+    /// The number of lines lost since the last successful write.
     lost: u64,
-    /// Whether the last line was written only in part.
+    /// Whether the last line was only partially written.
     torn: bool,
 }
 
@@ -180,7 +181,7 @@ impl LogFile {
     fn write(&self, line: &str) {
         let mut state = self.state();
         if let Err(error) = self.rotate(&mut state, line.len() as u64) {
-            // Better to lose old lines than new ones, or the disk.
+            // Losing old lines is better than losing new ones or filling the disk.
             if state.file.set_len(0).is_ok() {
                 state.write(&format!(
                     "{} error peerd: cannot rotate the log, so it was emptied: {error}\n",
@@ -191,22 +192,22 @@ impl LogFile {
         state.write(line);
     }
 
-    /// Begins a new file if the open one has no room for `more` bytes.
+    /// Starts a new file if the current one has no room for `more` bytes.
     fn rotate(&self, state: &mut State, more: u64) -> io::Result<()> {
-        // The size is not counted here, since others may truncate the file.
+        // Query the size instead of tracking it, since another process may truncate the file.
         let is_full = |open: &Metadata| open.is_file() && open.len() + more > self.limit;
         let Some(open) = state.file.metadata().ok().filter(is_full) else {
             return Ok(());
         };
         match std::fs::symlink_metadata(&self.path) {
-            // Such as /dev/stdout: the file behind it is somebody else's.
+            // A symlink such as /dev/stdout: its target is not ours to rotate.
             Ok(named) if named.is_symlink() => return Ok(()),
             Ok(named) if is_same_file(&named, &open) => {
                 let mut old = self.path.clone().into_os_string();
                 old.push(".1");
                 std::fs::rename(&self.path, old)?;
             }
-            // The file has been renamed already.
+            // The file has already been renamed.
             _ => {}
         }
         // If this fails, the next line tries again.
@@ -270,7 +271,7 @@ fn append(path: &Path) -> Result<File, LogError> {
     })
 }
 
-/// The level in FLOTILLA_LOG, as for `runner`; warns of an invalid one.
+/// Reads the level from FLOTILLA_LOG, as `runner` does. Warns if it is invalid.
 fn level_from_environment() -> Option<LevelFilter> {
     let level = std::env::var("FLOTILLA_LOG").ok()?.parse();
     if level.is_err() {
@@ -281,8 +282,9 @@ fn level_from_environment() -> Option<LevelFilter> {
     level.ok()
 }
 
-/// Passes one line at a time to `outputs`, so that all of them have the lines of different threads in the same order.
-fn in_one_order(outputs: fern::Dispatch) -> fern::Dispatch {
+/// Serializes access to `outputs`, so that they all see lines from different threads in the same
+/// order.
+fn serialized(outputs: fern::Dispatch) -> fern::Dispatch {
     let (level, outputs) = outputs.into_log();
     let outputs = Mutex::new(outputs);
     fern::Dispatch::new()
@@ -296,23 +298,24 @@ fn in_one_order(outputs: fern::Dispatch) -> fern::Dispatch {
 fn dispatch(settings: &config::Log) -> fern::Dispatch {
     let default = settings.level.filter();
     let mut all = fern::Dispatch::new().level(default);
-    // Any local user could fill the log with malformed requests for the page.
+    // Silence actix_http, or any local user could fill the log by sending malformed requests to the
+    // web server.
     all = all.level_for("actix_http", LevelFilter::Off);
     all = all.level_for("actix_server", default.min(LevelFilter::Warn));
-    // The level of a crate does not apply to the separate parts in it.
-    for path in PARTS {
+    // A crate's level does not apply to the separately named components inside it.
+    for path in COMPONENTS {
         if !settings.levels.contains_key(last(path)) {
             all = all.level_for(format!("{CRATES}{path}"), default);
         }
     }
     for (name, level) in &settings.levels {
         let level = level.filter();
-        let module = match PARTS.iter().find(|path| last(path) == name.as_str()) {
+        let module = match COMPONENTS.iter().find(|path| last(path) == name.as_str()) {
             Some(path) => format!("{CRATES}{path}"),
             None if name == last(PEERD) => PEERD.to_owned(),
             None => format!("{CRATES}{name}"),
         };
-        // A library's target begins with its own name.
+        // The name may also be a third-party library, whose log targets have no prefix.
         all = all.level_for(name.clone(), level).level_for(module, level);
     }
     all
@@ -322,7 +325,7 @@ fn last(path: &str) -> &str {
     path.rsplit("::").next().unwrap_or(path)
 }
 
-/// The name of the part of the daemon, or of the library, that logs with this target.
+/// Returns the name of the daemon component or library that logs with this target.
 fn part(target: &str) -> &str {
     let below = |path: &str, module: &str| {
         path.strip_prefix(module)
@@ -332,7 +335,7 @@ fn part(target: &str) -> &str {
         return last(PEERD);
     }
     let path = target.strip_prefix(CRATES).unwrap_or(target);
-    match PARTS.iter().rfind(|part| below(path, part)) {
+    match COMPONENTS.iter().rfind(|part| below(path, part)) {
         Some(part) => last(part),
         None => path.split("::").next().unwrap_or(path),
     }
@@ -347,7 +350,7 @@ fn now() -> String {
 
 fn line(record: &Record<'_>) -> String {
     let level = record.level().as_str().to_ascii_lowercase();
-    // A second net: a name of a file in an error may have come from a peer.
+    // Defence in depth: a file name in an error message may have come from a peer.
     let text = untrusted_text(record.args().to_string(), usize::MAX);
     format!("{} {level:5} {}: {text}\n", now(), part(record.target()))
 }
@@ -402,7 +405,7 @@ mod tests {
                     std::thread::yield_now();
                 }))
             });
-        let (_, logger) = in_one_order(outputs).into_log();
+        let (_, logger) = serialized(outputs).into_log();
         std::thread::scope(|scope| {
             for thread in 0..4 {
                 let logger = &logger;

@@ -1,8 +1,8 @@
-//! `peerd`, the daemon that lends this machine to trusted peers, and the commands about it.
+//! `peerd`: the daemon that runs tests for trusted peers, and the commands that manage it.
 //!
-//! The daemon itself is the crate `flotilla-daemon`; `serve` configures it and runs it in this process. The other commands
-//! are short-lived: they ask the running daemon through its Local port (`online`), or work on the files of the home if
-//! none runs.
+//! The daemon itself is in the `flotilla-daemon` crate; `serve` configures it and runs it in this
+//! process. The other commands are short-lived: they query the running daemon through its Local
+//! port (`online`), or work directly on the files in the home directory if no daemon is running.
 
 pub(crate) mod cli;
 mod cluster;
@@ -31,7 +31,7 @@ use error::{CommandError, ServeError};
 use flotilla_messages::ExitCode;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::{Home, Identity};
-use flotilla_os::stdio::keep_descriptors;
+use flotilla_os::stdio::set_inherited_cloexec;
 use flotilla_report::format::counted;
 use flotilla_store::Findings;
 use flotilla_store::blobs::verify_store;
@@ -39,23 +39,23 @@ use flotilla_store::workspace::verify_workspaces;
 
 use crate::{helper_process, manual};
 
-/// Runs a command line, given without the program's name.
-pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
-    keep_descriptors();
+/// Runs `peerd` with the given arguments (without the program name).
+pub fn main(args: Vec<OsString>) -> std::process::ExitCode {
+    set_inherited_cloexec();
     manual::answer_completion(PeerdCli::command);
-    helper_process::run(&words).unwrap_or_else(|| u8::from(run(PeerdCli::parse())).into())
+    helper_process::run(&args).unwrap_or_else(|| u8::from(run(PeerdCli::parse())).into())
 }
 
-/// The `peerd.toml` of a new home: every setting is commented out.
+/// The initial `peerd.toml`, with every setting commented out.
 const CONFIGURATION: &str = include_str!("../../conf/peerd.toml");
 
-/// The further sections of the manual page.
+/// Additional sections for the man page.
 const MANUAL: [(&str, &str); 2] = [
     (
         "EXAMPLES",
         "peerd start && peerd pair    on each machine; then runner uses the others\n\
          peerd status                 which machines are usable, and why not\n\
-         peerd drain                  take no more tests for now",
+         peerd drain                  stop accepting tests for now",
     ),
     (
         "FILES",
@@ -109,7 +109,7 @@ fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Top => top::top(home),
         Command::Web(args) => web::open_page(home, &args),
         Command::Verify => verify(home),
-        // These need no home.
+        // `run` has already handled these, since they need no home directory.
         Command::Completions(_) | Command::Man(_) => Ok(()),
     }
 }
@@ -128,22 +128,23 @@ fn setup(home: &Home) -> Result<(), CommandError> {
     ))
 }
 
-/// Creates the home, the identity and the configuration, as far as they are missing. The second value is true if the
-/// identity is new.
+/// Creates the home directory, the identity and the configuration if they are missing. Returns the
+/// identity and whether it is new.
 fn set_up(home: &Home) -> Result<(Identity, bool), CommandError> {
     let set_up = home.setup()?;
     home.write_new(config::NAME, CONFIGURATION)?;
     Ok(set_up)
 }
 
-/// Starts the daemon, unless it runs already. On a new machine, the home is set up first.
+/// Starts the daemon unless it is already running. On a new machine, sets up the home directory
+/// first.
 fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
-    // If the home cannot be read, the daemon gives the reason.
+    // If the home directory cannot be read, the daemon reports why.
     if let Ok(Some(pid)) = home.daemon() {
         return if args.set.is_empty() {
             print(&format!("peerd is already running (pid {pid})\n"))
         } else {
-            Err(CommandError::AlreadySet(pid))
+            Err(CommandError::SetWhileRunning(pid))
         };
     }
     refuse_root(args.allow_root)?;
@@ -168,7 +169,8 @@ fn print_log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError
     )
 }
 
-/// Checks the store and the workspaces in this process, so that a daemon's jobs do not wait for it.
+/// Verifies the store and the workspaces in this process, so that a running daemon's jobs are not
+/// blocked.
 fn verify(home: &Home) -> Result<(), CommandError> {
     home.identity()?;
     let store = verify_store(&home.blobs())?;

@@ -1,4 +1,4 @@
-//! Sends requests to the daemon that runs on this home.
+//! Sends requests to the daemon that is running for a home directory.
 
 use std::collections::BTreeMap;
 
@@ -16,24 +16,24 @@ use crate::peerd::trust::Changed;
 /// Why a request to the daemon failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OnlineError {
-    /// The daemon has just started, and its ports do not answer yet.
-    #[error("peerd is still starting (pid {0}); try again")]
+    /// The daemon has just started and is not accepting connections yet.
+    #[error("peerd is still starting (pid {0})\nhelp: try again")]
     Starting(u32),
     /// The home cannot be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// There is no connection to it.
+    /// Connecting to the daemon failed.
     #[error(transparent)]
     Connect(#[from] ConnectError),
-    /// The daemon refuses, or does not answer.
+    /// The daemon rejected the request or did not respond.
     #[error(transparent)]
     Ask(#[from] AskError),
-    /// There is no single known key with the given digits.
+    /// The given digits do not identify exactly one known key.
     #[error(transparent)]
     Name(#[from] FingerprintError),
     /// Several trusted machines have the given name.
     #[error(
-        "several trusted machines are called {name}: give the fingerprint, {first} or {second}"
+        "several trusted machines are called {name}\nhelp: specify a fingerprint: {first} or {second}"
     )]
     SharedName {
         /// The name.
@@ -43,19 +43,21 @@ pub enum OnlineError {
         /// The key of another one.
         second: Fingerprint,
     },
-    /// No machine was heard whose fingerprint begins with the given digits.
-    #[error("no machine with that fingerprint was found; `peerd status` lists the known ones")]
-    NotHeard,
+    /// No discovered machine has a fingerprint that starts with the given digits.
+    #[error(
+        "no machine with that fingerprint was found\nhelp: `peerd status` lists the known ones"
+    )]
+    NotDiscovered,
 }
 
-/// The daemon of a home.
+/// A handle to a running daemon.
 pub struct Online {
     local: Endpoint,
     identity: Identity,
 }
 
 impl Online {
-    /// The daemon of this home, if one runs.
+    /// Returns the daemon for this home directory, if it is running.
     ///
     /// # Errors
     /// [`OnlineError`] if the home cannot be read, or the daemon is still starting.
@@ -76,7 +78,7 @@ impl Online {
         Self::find(home)?.ok_or(CommandError::NotRunning)
     }
 
-    /// Connects to the daemon for as long as `asking` takes.
+    /// Connects to the daemon, runs `asking` and closes the connection.
     pub fn ask<T, E: From<OnlineError>>(
         &self,
         asking: impl AsyncFnOnce(&mut Client) -> Result<T, E>,
@@ -91,22 +93,23 @@ impl Online {
         })
     }
 
-    /// All peers.
+    /// Returns all peers.
     pub fn peers(&self) -> Result<Vec<PeerView>, OnlineError> {
         self.ask(async |client| Ok(client.peers().await?))
     }
 
-    /// The daemon, and all peers.
+    /// Returns the daemon's overview and all peers.
     pub fn status(&self) -> Result<(Overview, Vec<PeerView>), OnlineError> {
         self.ask(async |client| Ok((client.overview().await?, client.peers().await?)))
     }
 
-    /// Trusts the key of `question`: a public key, or one that the daemon knows or whose machine it has heard.
+    /// Trusts the key in `question`: either a public key, or a key that the daemon knows or has
+    /// discovered.
     pub fn approve(&self, question: Question) -> Result<Changed, OnlineError> {
         self.ask(async |client| change(client, question).await)
     }
 
-    /// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted
+    /// Revokes and blocks a key. `named` is a fingerprint prefix or the host name of a trusted
     /// machine.
     pub fn revoke(&self, named: &str) -> Result<Changed, OnlineError> {
         self.ask(async |client| {
@@ -116,11 +119,11 @@ impl Online {
     }
 }
 
-/// Returns the key that these digits, or this host name, stand for in a revocation.
+/// Resolves a fingerprint prefix or host name to the key to revoke.
 pub fn key_to_revoke(named: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
     match Fingerprint::resolve(named, MIN_DIGITS, peers.iter().map(|peer| peer.fingerprint)) {
         Ok(key) => Ok(key),
-        // A name may consist of hexadecimal digits.
+        // Fall back on host names after any error, since a name may look like hexadecimal digits.
         Err(error) => Ok(trusted_by_name(named, peers)?.ok_or(error)?),
     }
 }
@@ -134,10 +137,10 @@ pub fn names_by_key(peers: &[PeerView]) -> BTreeMap<Fingerprint, String> {
         .collect()
 }
 
-/// Returns the key of the trusted machine with this host name. Others do not count: a stranger that takes the name of a
-/// trusted machine must not be revoked in its place.
+/// Returns the key of the trusted machine with this host name. Untrusted machines are ignored, so
+/// that an impostor with the same name is not revoked instead of the real machine.
 fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>, OnlineError> {
-    // A thief may have renamed the machine.
+    // Also match the original name: whoever stole the machine may have renamed it.
     let is_called =
         |peer: &PeerView| [peer.name.as_deref(), peer.first_name.as_deref()].contains(&Some(name));
     let called = peers
@@ -154,14 +157,14 @@ fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>
     }
 }
 
-/// Returns the key among the daemon's peers that these digits stand for in an approval.
+/// Resolves a fingerprint prefix to the peer key to approve.
 pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
     match Fingerprint::resolve(
         digits,
         MIN_DIGITS_TO_APPROVE,
         peers.iter().map(|peer| peer.fingerprint),
     ) {
-        Err(FingerprintError::Unknown(_)) => Err(OnlineError::NotHeard),
+        Err(FingerprintError::Unknown(_)) => Err(OnlineError::NotDiscovered),
         key => Ok(key?),
     }
 }
@@ -219,7 +222,8 @@ mod tests {
         }
     }
 
-    /// Regression: `peerd revoke beta` said that the name shown by `peerd status` is no fingerprint.
+    /// Regression: `peerd revoke beta` said that the name shown by `peerd status` is no
+    /// fingerprint.
     #[test]
     fn a_name_stands_for_the_one_trusted_machine_that_has_it() {
         let peers = [

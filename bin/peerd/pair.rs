@@ -1,4 +1,4 @@
-//! `peerd pair`: two people compare a code, and from then on their machines trust each other.
+//! `peerd pair`: users on two machines compare a code, after which the machines trust each other.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, IsTerminal};
@@ -22,14 +22,14 @@ use crate::peerd::peers::{refuses, trusts_me};
 use crate::peerd::print;
 use flotilla_net::host;
 
-/// How often the daemon is asked for news.
+/// How often to poll the daemon for pairing events.
 const POLL: Duration = Duration::from_millis(200);
-/// The number of polls between two looks at the machines in sight.
-const POLLS_PER_LOOK: u32 = 5;
-/// Maximum number of machines that are listed in a message.
+/// The number of polls between checks of the visible machines.
+const POLLS_PER_IDLE_CHECK: u32 = 5;
+/// The maximum number of machines listed in a message.
 const MAX_LISTED: usize = 16;
 
-/// Pairs this machine with `host`, or with all on which `peerd pair` runs as well.
+/// Pairs this machine with `host`, or with every machine that is also running `peerd pair`.
 pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
     let daemon = Online::require(home)?;
     if !io::stdin().is_terminal() {
@@ -55,7 +55,7 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
         let mut conversation = Conversation {
             lines: lines(),
             with,
-            asked: None,
+            pending_prompt: None,
             paired: Vec::new(),
             idle_reported: false,
         };
@@ -78,7 +78,8 @@ fn is_trusted(peer: &PeerView) -> bool {
     !peer.chain.is_empty()
 }
 
-/// Finds the machine that a person has named: by its name, address or fingerprint if it was heard, else by its address.
+/// Resolves `host` to a discovered machine by name, address or fingerprint, falling back to a host
+/// lookup.
 async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError> {
     let peers = client.peers().await?;
     let is_meant = |peer: &&PeerView| {
@@ -114,7 +115,8 @@ async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError>
     }
 }
 
-/// The lines that are typed from now on. The thread ends with this process.
+/// Returns a channel of the lines typed from now on. The reader thread lives until the process
+/// exits.
 fn lines() -> UnboundedReceiver<String> {
     let (sender, lines) = unbounded_channel();
     std::thread::spawn(move || {
@@ -127,25 +129,26 @@ fn lines() -> UnboundedReceiver<String> {
     lines
 }
 
-/// The dialogue on the terminal.
+/// The state of the interactive dialogue.
 struct Conversation {
     lines: UnboundedReceiver<String>,
-    /// The machine to pair with; `None`: any.
+    /// The machine to pair with, or `None` to pair with any.
     with: Option<PairWith>,
-    /// The attempt whose code a person is comparing, and the other machine.
-    asked: Option<(u32, String)>,
+    /// The attempt whose code the user is comparing, and the other machine's name.
+    pending_prompt: Option<(u32, String)>,
     /// The machines that were paired.
     paired: Vec<PairedMachine>,
-    /// Whether a person knows what this machine waits for: that was printed, or there was a machine to pair with.
+    /// Whether the idle message is no longer needed, because it was printed or there was a machine
+    /// to pair with.
     idle_reported: bool,
 }
 
 impl Conversation {
-    /// Shows events and passes on answers until pairing is over.
+    /// Shows events and forwards the user's answers until pairing is over.
     async fn run(&mut self, client: &mut Client) -> Result<(), CommandError> {
         let mut after = 0;
         for poll in 0_u32.. {
-            if poll.is_multiple_of(POLLS_PER_LOOK) {
+            if poll.is_multiple_of(POLLS_PER_IDLE_CHECK) {
                 self.report_idle(client).await?;
             }
             let Answer::Pairing(events) = client.ask(Question::PairingNews { after }).await? else {
@@ -177,7 +180,8 @@ impl Conversation {
         Ok(())
     }
 
-    /// Says once what this machine waits for if it is paired with every machine in sight.
+    /// Prints, once, what this machine is waiting for if it is already paired with every visible
+    /// machine.
     async fn report_idle(&mut self, client: &mut Client) -> Result<(), CommandError> {
         if !self.idle_reported
             && let Some(text) = idle(&client.peers().await?, self.with)
@@ -190,8 +194,8 @@ impl Conversation {
 
     fn show(&mut self, event: PairingEvent) -> Result<(), CommandError> {
         match event {
-            // Not between a question and its answer: that machine's turn comes.
-            PairingEvent::Waiting(_) if self.asked.is_some() => Ok(()),
+            // Don't interrupt a prompt. The waiting machine gets its turn later.
+            PairingEvent::Waiting(_) if self.pending_prompt.is_some() => Ok(()),
             PairingEvent::Waiting(machines) => {
                 let names = listed(machines.iter().map(shown));
                 print(&format!(
@@ -204,13 +208,14 @@ impl Conversation {
                 code,
             } => {
                 let machine = shown(&machine);
-                // What was typed before is no answer to this.
+                // Discard anything typed before the prompt.
                 while self.lines.try_recv().is_ok() {}
                 print(&format!(
                     "\nCode: {code}\nDoes {machine} show the same code? [y/n] "
                 ))?;
-                self.asked = Some((attempt, machine));
-                // Soon that machine is trusted, a moment before this command learns that they are paired.
+                self.pending_prompt = Some((attempt, machine));
+                // Suppress the idle message: the machine becomes trusted just before this command
+                // learns that pairing succeeded, which would trigger it.
                 self.idle_reported = true;
                 Ok(())
             }
@@ -220,7 +225,7 @@ impl Conversation {
                 reason,
             } => {
                 let is_asked = self
-                    .asked
+                    .pending_prompt
                     .take_if(|(number, _)| Some(*number) == attempt)
                     .is_some();
                 let start = if is_asked { "\n" } else { "" };
@@ -239,14 +244,14 @@ impl Conversation {
     }
 
     async fn answer(&mut self, client: &mut Client, line: &str) -> Result<(), CommandError> {
-        let Some((attempt, machine)) = self.asked.take() else {
+        let Some((attempt, machine)) = self.pending_prompt.take() else {
             return Ok(());
         };
         let same = match line.trim().to_ascii_lowercase().as_str() {
             "y" | "yes" => true,
             "n" | "no" => false,
             _ => {
-                self.asked = Some((attempt, machine));
+                self.pending_prompt = Some((attempt, machine));
                 return print("Please answer y or n: ");
             }
         };
@@ -261,7 +266,8 @@ impl Conversation {
     }
 }
 
-/// What this machine waits for if it is paired with every machine in sight; `None` if it is not, or if nobody is there.
+/// Describes what this machine is waiting for if it already trusts the visible machines. Returns
+/// `None` if there is a new machine to pair with, or no machine is visible.
 fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
     let in_sight = |peer: &&PeerView| {
         peer.present && with.is_none_or(|with| with == PairWith::Key(peer.fingerprint))
@@ -293,8 +299,8 @@ fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
     ))
 }
 
-/// The machines that were paired in all, and those that are trusted through them. `before` are the keys that were trusted
-/// when pairing began.
+/// Lists all machines that were paired, and those now trusted through them. `before` holds the keys
+/// that were trusted when pairing started.
 fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[PeerView]) -> String {
     let count = counted(paired.len(), "machine");
     let mut text = format!(
@@ -317,7 +323,7 @@ fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[Pe
     text
 }
 
-/// The names in a row, the first [`MAX_LISTED`] of them.
+/// Joins up to [`MAX_LISTED`] names with commas.
 fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
     let more = names.len().saturating_sub(MAX_LISTED);
     let text = names.take(MAX_LISTED).collect::<Vec<_>>().join(", ");
@@ -334,7 +340,8 @@ fn ip(peer: &PeerView) -> Option<&str> {
     Some(ip.trim_matches(['[', ']']))
 }
 
-/// `beta (10.0.0.2)`, as far as that is known. Trust can arrive before the address, for which the key then stands.
+/// Formats a peer as `beta (10.0.0.2)`. Trust can arrive before the address, in which case the key
+/// is shown instead.
 fn shown_peer(peer: &PeerView) -> String {
     let address = match ip(peer) {
         Some(ip) => ip.to_owned(),
@@ -347,7 +354,7 @@ fn shown_peer(peer: &PeerView) -> String {
     })
 }
 
-/// `beta (10.0.0.2)`.
+/// Formats a machine as `beta (10.0.0.2)`.
 fn shown(machine: &PairedMachine) -> String {
     match &machine.name {
         Some(name) => format!("{name} ({})", machine.address),
@@ -361,7 +368,8 @@ mod tests {
 
     use super::*;
 
-    /// A machine in sight. `chain` leads to its key; the last number of its address is that of its key.
+    /// A machine in sight. `chain` leads to its key; the last number of its address is that of its
+    /// key.
     fn peer(name: &str, chain: &[u8], trusts_me: bool) -> PeerView {
         let key = |number: &u8| Fingerprint([*number; 32]);
         let last = chain.last().copied().unwrap_or(9);

@@ -1,4 +1,4 @@
-//! The output of `peers`: what is known of other machines.
+//! The output of `peerd peers`: what is known about other machines.
 
 use flotilla_cluster::proxy::shown_address;
 use flotilla_messages::Fingerprint;
@@ -11,7 +11,7 @@ use serde::Serialize;
 #[derive(Serialize)]
 pub struct PeerJson<'a> {
     fingerprint: String,
-    /// What it calls itself.
+    /// The peer's self-reported name.
     name: Option<&'a str>,
     /// The address of the Work port.
     address: Option<&'a str>,
@@ -20,18 +20,19 @@ pub struct PeerJson<'a> {
     software: Option<&'a str>,
     load: Option<LoadLine>,
     i_trust: bool,
-    /// The chain of approvals: the key approved here first, the peer last. Empty if the peer is not trusted.
+    /// The chain of approvals: the key approved here first, the peer last. Empty if the peer is not
+    /// trusted.
     chain: Vec<String>,
     trusts_me: bool,
-    /// The chain from the peer: the key that it approves first, this machine last. Empty if no known statements form
-    /// one.
+    /// The reverse chain: first the key that the peer approves, last this machine. Empty if the
+    /// known statements form no chain.
     trusts_me_chain: Vec<String>,
     barred: bool,
-    /// Who has revoked it and when, if this machine or a trusted one has.
+    /// Who revoked the peer and when, if this machine or a trusted one did.
     revocation: Option<&'a str>,
-    /// Whether it is on the network, as far as is known.
+    /// Whether the peer appears to be on the network.
     present: bool,
-    /// Milliseconds since its last datagram.
+    /// Milliseconds since the peer's last datagram.
     heard_ms_ago: Option<u64>,
     /// none, spare, dialling, up, silent or down.
     link: &'static str,
@@ -40,11 +41,11 @@ pub struct PeerJson<'a> {
     usable: bool,
     /// Why the peer cannot be used.
     reason: Option<&'a str>,
-    /// What can be done about that, such as a command.
+    /// A suggested fix, such as a command.
     remedy: Option<&'a str>,
     /// The peer's speed, in thousandths of this machine's.
     performance: Option<u32>,
-    refuses_every_run: bool,
+    rejects_every_run: bool,
     last_refusal: Option<&'a RunRefusal>,
 }
 
@@ -114,18 +115,19 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             reason: peer.obstacle.as_deref(),
             remedy: peer.remedy.as_deref(),
             performance: peer.performance,
-            refuses_every_run: constant_refusal(peer).is_some(),
+            rejects_every_run: constant_refusal(peer).is_some(),
             last_refusal: peer.refusal.as_ref(),
         }
     }
 }
 
-/// Whether the peer trusts this machine: its statements say so, or a link has shown it, which needs trust on both sides.
+/// Whether the peer trusts this machine, according to its statements or to a link (which requires
+/// mutual trust).
 pub fn trusts_me(peer: &PeerView) -> bool {
     !peer.trusts_me.is_empty() || matches!(peer.link, LinkView::Up { .. }) || is_on_demand(peer)
 }
 
-/// Whether the peer is neither trusted nor revoked, so that anybody may have made it up.
+/// Whether the peer is neither trusted nor revoked, meaning that anybody could have invented it.
 pub fn is_unknown(peer: &PeerView) -> bool {
     peer.chain.is_empty() && peer.revocation.is_none()
 }
@@ -135,7 +137,7 @@ pub fn is_on_demand(peer: &PeerView) -> bool {
     peer.link == LinkView::Spare && peer.obstacle.is_none()
 }
 
-/// Whether the peer has refused a link because it does not trust this machine.
+/// Whether the peer rejected a link because it does not trust this machine.
 pub fn refuses(peer: &PeerView) -> bool {
     matches!(
         peer.link,
@@ -148,33 +150,34 @@ pub fn refuses(peer: &PeerView) -> bool {
 
 /// All peers as JSON, one object per line.
 pub fn json(peers: &[PeerView]) -> String {
-    // Serialization cannot fail for these types, so no peer is left out.
+    // Serialization cannot fail for these types, so no peer is dropped.
     let lines = ranked(peers)
         .into_iter()
         .filter_map(|peer| serde_json::to_string(&PeerJson::from(peer)).ok());
     lines.map(|line| line + "\n").collect()
 }
 
-/// What is printed if there are no peers.
-pub const NOBODY: &str = "No other machines found yet. Run `peerd start` on them too; across networks, use `peerd pair ADDRESS`.\n";
+/// The message for an empty peer list.
+pub const NO_PEERS: &str = "No other machines found yet. Run `peerd start` on them too.\nFor a machine on another network, use `peerd pair ADDRESS`.\n";
 
-/// All peers as text, one paragraph for each. Of a crowd of strangers only some are shown, unless `all` is set.
+/// All peers as text, one paragraph each. The number of untrusted peers is capped unless `all` is
+/// set.
 pub fn text(peers: &[PeerView], all: bool) -> String {
     if peers.is_empty() {
-        return NOBODY.to_owned();
+        return NO_PEERS.to_owned();
     }
     let (shown, rest) = if all {
         (ranked(peers), String::new())
     } else {
-        foremost(peers)
+        ranked_and_capped(peers)
     };
     shown.into_iter().map(paragraph).chain([rest]).collect()
 }
 
-/// Maximum number of machines in a list that are not trusted: anybody can announce any number of them.
+/// The maximum number of untrusted machines to list, since anybody can announce any number of them.
 pub const MAX_STRANGERS: usize = 20;
 
-/// Sorts peers: those that can be used come first, then other trusted ones, then revoked ones, then strangers.
+/// Sorts peers: usable, then other trusted, then revoked, then unknown.
 fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
     let mut sorted: Vec<&PeerView> = peers.iter().collect();
     sorted.sort_by_key(|peer| {
@@ -188,8 +191,9 @@ fn ranked(peers: &[PeerView]) -> Vec<&PeerView> {
     sorted
 }
 
-/// Returns the sorted peers without surplus strangers, and the line that counts those, if there are any.
-fn foremost(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
+/// Returns the sorted peers with the untrusted ones capped, and a line counting those omitted, if
+/// any.
+fn ranked_and_capped(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
     let mut shown = ranked(peers);
     shown.truncate(shown.partition_point(|peer| !peer.chain.is_empty()) + MAX_STRANGERS);
     let rest = match peers.len() - shown.len() {
@@ -202,7 +206,7 @@ fn foremost(peers: &[PeerView]) -> (Vec<&PeerView>, String) {
 
 /// The peers as a table, one line for each.
 pub fn table(peers: &[PeerView]) -> String {
-    let (shown, rest) = foremost(peers);
+    let (shown, rest) = ranked_and_capped(peers);
     let rows: Vec<[String; 4]> = shown.into_iter().map(row).collect();
     let width = |column: usize| {
         rows.iter()
@@ -221,7 +225,7 @@ pub fn table(peers: &[PeerView]) -> String {
 /// The name, the address, the jobs and the state of a peer.
 fn row(peer: &PeerView) -> [String; 4] {
     let ready = || match peer.load {
-        Some(load) => format!("ready, {}", busy(load)),
+        Some(load) => format!("ready, {}", describe_load(load)),
         None if is_on_demand(peer) => link(peer),
         None => "ready".to_owned(),
     };
@@ -237,7 +241,7 @@ fn row(peer: &PeerView) -> [String; 4] {
     ]
 }
 
-/// The address of a peer as users know it.
+/// A peer's address, formatted for display.
 pub fn address(peer: &PeerView) -> Option<String> {
     let text = peer.address.as_deref()?;
     Some(
@@ -246,24 +250,24 @@ pub fn address(peer: &PeerView) -> Option<String> {
     )
 }
 
-/// Why a peer runs no tests of this machine.
+/// Why a peer does not run tests for this machine.
 pub fn trouble(peer: &PeerView) -> Option<String> {
     unusable(peer).or_else(|| {
         Some(format!(
-            "refuses every run: {}",
+            "rejects every run: {}",
             constant_refusal(peer)?.reason
         ))
     })
 }
 
-/// Why a peer cannot be used, and what can be done about that.
+/// Why a peer cannot be used, and how to fix that.
 fn unusable(peer: &PeerView) -> Option<String> {
     let obstacle = peer.obstacle.as_deref()?;
     let remedy = clause("; ", peer.remedy.as_ref(), "");
     Some(format!("{obstacle}{remedy}"))
 }
 
-/// The last refusal of a peer that refuses every run.
+/// The most recent rejection, if the peer rejects every run.
 fn constant_refusal(peer: &PeerView) -> Option<&RunRefusal> {
     peer.refusal.as_ref().filter(|last| last.is_constant())
 }
@@ -275,44 +279,44 @@ fn jobs(jobs: u16) -> String {
 fn paragraph(peer: &PeerView) -> String {
     let mut text = format!("{}\n", peer.fingerprint);
     let mut line = |words: &str| text.push_str(&format!("  {words}\n"));
-    if let Some(whereabouts) = whereabouts(peer) {
-        line(&whereabouts);
+    if let Some(details) = details(peer) {
+        line(&details);
     }
     line(&match &peer.revocation {
         Some(revocation) => format!("{}; {revocation}", trust(peer)),
         None => trust(peer),
     });
-    line(&returned_trust(peer, ToString::to_string));
+    line(&reverse_trust(peer, ToString::to_string));
     line(&link(peer));
     line(&match (unusable(peer), constant_refusal(peer)) {
         (Some(why), _) => format!("not usable: {why}"),
-        (None, Some(last)) => format!("refuses every run ({} in a row)", last.in_a_row),
+        (None, Some(last)) => format!("rejects every run ({} in a row)", last.in_a_row),
         (None, None) if is_on_demand(peer) => {
             "usable, as far as is known without a link".to_owned()
         }
         (None, None) => "usable".to_owned(),
     });
     if let Some(RunRefusal { time, reason, .. }) = &peer.refusal {
-        line(&format!("last refused a run on {}: {reason}", date(*time)));
+        line(&format!("last rejected a run on {}: {reason}", date(*time)));
     }
     text
 }
 
-/// The peer's name, address, platform, jobs and load, as far as they are known.
-fn whereabouts(peer: &PeerView) -> Option<String> {
+/// The peer's name, address, platform, jobs and load, where known.
+fn details(peer: &PeerView) -> Option<String> {
     let parts = [
         peer.name.clone(),
         peer.address.clone(),
         peer.platform.clone(),
         peer.jobs.map(jobs),
-        peer.load.map(busy),
+        peer.load.map(describe_load),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// How busy a machine is, in words.
-pub fn busy(
+/// Describes a machine's load.
+pub fn describe_load(
     Load {
         running,
         claimed,
@@ -337,8 +341,8 @@ pub fn busy(
     text
 }
 
-/// Whether a peer trusts this machine, and through which keys.
-pub fn returned_trust(peer: &PeerView, name: impl Fn(&Fingerprint) -> String) -> String {
+/// Describes whether a peer trusts this machine, and through which keys.
+pub fn reverse_trust(peer: &PeerView, name: impl Fn(&Fingerprint) -> String) -> String {
     match peer.trusts_me.as_slice() {
         [] if !trusts_me(peer) => "not known to trust this machine".to_owned(),
         [] | [_] => "trusts this machine".to_owned(),

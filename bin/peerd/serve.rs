@@ -1,4 +1,4 @@
-//! `peerd run`: runs the daemon, from the claim on its home to its end.
+//! `peerd run`: the daemon's lifecycle, from claiming its home directory to shutdown.
 
 use std::io;
 use std::pin::pin;
@@ -6,7 +6,7 @@ use std::pin::pin;
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
 use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::trust::identity::{Claim, Home, Ports};
 use flotilla_os::host_name;
 use flotilla_sandbox::limits::delegated_cgroup;
@@ -20,16 +20,16 @@ use crate::peerd::web::WebServer;
 use crate::peerd::{self, control};
 use crate::work::Work;
 
-/// Runs the daemon until a signal or a command ends it.
+/// Runs the daemon until a signal or a command stops it.
 pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), CommandError> {
     peerd::refuse_root(args.allow_root)?;
     if background {
         control::leave_session();
     }
     let PeerdConfig { settings, warnings } = config::load(home, std::env::vars_os(), &args.set)?;
-    // Before any file is created: without an identity there is nothing to serve.
+    // Check before creating any files: the daemon cannot serve without an identity.
     home.identity()?;
-    // Before the log is opened: if another daemon runs, the log is in use by it.
+    // Claim before opening the log, which another running daemon would be using.
     let claim = home.claim().map_err(ServeError::from)?;
     let terminal = if background {
         Terminal::Warnings
@@ -47,7 +47,7 @@ pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), Comman
     let ended = serve(home, &settings, &claim, &logs, background);
     match &ended {
         Ok(()) => log::info!("stopped"),
-        // The caller prints the error on the terminal.
+        // The caller prints the error on the terminal, so only log it to the file.
         Err(error) => {
             logs.detach();
             log::error!("{error}");
@@ -74,18 +74,19 @@ fn serve(
     let system = actix::System::new();
     let ended = system.block_on(run_daemon(home, settings, claim, logs, background));
     if !matches!(ended, Ok(Shutdown::Graceful)) {
-        // Dropping it would wait for its threads, and a stuck thread may be the cause of this end.
+        // Dropping the system would join its threads, and a stuck thread may be why we are exiting.
         std::mem::forget(system);
     }
-    // Otherwise its sockets are closed here, before the claim is released, so that the next daemon gets the same ports.
+    // After a graceful shutdown, dropping the system closes its sockets before the claim is
+    // released, so the next daemon can bind the same ports.
     ended.map(|_| ())
 }
 
-/// How a daemon ended after a request to do so.
+/// How a requested shutdown completed.
 enum Shutdown {
     /// All links are closed.
     Graceful,
-    /// Without waiting for that.
+    /// The daemon did not wait for its links to close.
     Immediate,
 }
 
@@ -122,7 +123,8 @@ async fn daemon_settings(settings: &config::Settings) -> Settings {
     }
 }
 
-/// The settings for tests of other machines. This program is also their built-in shell and job process.
+/// Builds the settings for running other machines' tests. This binary also serves as their built-in
+/// shell and job process.
 fn work_settings(work: &Work) -> WorkSettings {
     log::info!("limits of a job: {}", work.limits());
     let cgroups = delegated_cgroup()
@@ -186,8 +188,8 @@ async fn run_daemon(
                 notify_manager(NotifyState::Stopping);
                 return Err(ServeError::Died(part).into());
             }
-            DaemonEvent::PageWanted if page.is_some() => {}
-            DaemonEvent::PageWanted => {
+            DaemonEvent::PageRequested if page.is_some() => {}
+            DaemonEvent::PageRequested => {
                 let started = WebServer::bind(home, &settings.web).and_then(|server| {
                     let address = server.address();
                     page = Some(server.start(daemon.observer())?);
@@ -202,14 +204,14 @@ async fn run_daemon(
     log::info!("shutting down ({reason})");
     notify_manager(NotifyState::Stopping);
     let mut stopped = pin!(async {
-        daemon.stop(Farewell::ShuttingDown).await;
+        daemon.stop(CloseReason::ShuttingDown).await;
         if let Some(page) = page {
             page.stop(false).await;
         }
     });
     tokio::select! {
         () = &mut stopped => return Ok(Shutdown::Graceful),
-        name = signals.end(logs) => log::warn!("{name} again: exiting at once"),
+        name = signals.end(logs) => log::warn!("{name} again: exiting immediately"),
         () = actix_rt::time::sleep(CLOSE_TIMEOUT) => log::warn!("some peers did not close their links in time"),
     }
     Ok(Shutdown::Immediate)
@@ -238,7 +240,7 @@ impl DaemonSignals {
         })
     }
 
-    /// Waits for a signal that ends the daemon, and returns its name. Meanwhile, each SIGHUP reopens the log.
+    /// Waits for a termination signal and returns its name. SIGHUP reopens the log in the meantime.
     async fn end(&mut self, logs: &Logs) -> &'static str {
         loop {
             tokio::select! {

@@ -1,4 +1,4 @@
-//! What `peerd status` and `peerd peers --all` print of daemons, whole.
+//! Snapshot tests for the full output of `peerd status` and `peerd peers --all`.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +7,7 @@ use flotilla_messages::port::activity::{
     Activities, Activity, JobActivity, JobStage, RunProgress, Sample, StoreSize, Subject, TestTally,
 };
 use flotilla_messages::port::local::{
-    HeardView, LinkFailure, LinkView, Overview, PeerView, PortView, RefusalView, RunRefusal,
+    DiscoveryStats, LinkFailure, LinkView, Overview, PeerView, PortView, RefusalView, RunRefusal,
 };
 use flotilla_messages::port::status::Load;
 use insta::assert_snapshot;
@@ -59,7 +59,7 @@ pub fn overview() -> Overview {
             },
             port("Status", "0.0.0.0:4002", 0),
         ],
-        discovery: Some(HeardView {
+        discovery: Some(DiscoveryStats {
             port: 4003,
             good: 120,
             forged: 1,
@@ -219,7 +219,7 @@ fn peers_for_programs() {
 }
 
 #[test]
-fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
+fn a_peer_that_rejects_every_run_is_not_shown_as_ready() {
     let refusal = Some(RunRefusal {
         time: 0,
         reason: "no space".into(),
@@ -229,9 +229,9 @@ fn a_peer_that_refuses_every_run_is_not_shown_as_ready() {
         refusal,
         ..usable()
     }];
-    let end = "  refuses every run (3 in a row)\n  last refused a run on 1970-01-01 00:00 UTC: no space\n";
+    let end = "  rejects every run (3 in a row)\n  last rejected a run on 1970-01-01 00:00 UTC: no space\n";
     assert!(peers::text(&known, false).ends_with(end));
-    assert!(peers::table(&known).ends_with("  refuses every run: no space\n"));
+    assert!(peers::table(&known).ends_with("  rejects every run: no space\n"));
 }
 
 #[test]

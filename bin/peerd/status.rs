@@ -1,21 +1,22 @@
-//! The output of `status`: the daemon and its peers, with the reason for each that cannot be used.
+//! The output of `peerd status`: the daemon, its peers, and why any of them are unusable.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
-use flotilla_messages::port::local::{HeardView, Overview, PeerView, PortView, RefusalView};
+use flotilla_messages::port::local::{DiscoveryStats, Overview, PeerView, PortView, RefusalView};
 use flotilla_report::format::{clause, counted, date, span};
-use flotilla_report::terminal::is_capable;
+use flotilla_report::terminal::supports_escapes;
 use serde::Serialize;
 
 use crate::peerd::peers::{self, LoadLine, PeerJson};
 
 /// The interval of `--watch`.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// How many refused connections are shown.
+/// The maximum number of rejected connections to show.
 const MAX_REFUSALS: usize = 8;
 
-/// If there are more unknown machines than this, they are only counted: anybody can announce any number of them.
+/// Above this number, unknown machines are counted rather than listed, since anybody can announce
+/// any number of them.
 const MAX_UNKNOWN: usize = 5;
 
 /// The object of `status --json`.
@@ -27,7 +28,7 @@ struct StatusJson<'a> {
     pid: u32,
     software: &'a str,
     platform: &'a str,
-    /// Seconds since 1970.
+    /// Unix time, in seconds.
     since: u64,
     jobs: u16,
     load: LoadLine,
@@ -45,7 +46,7 @@ struct StatusJson<'a> {
 #[derive(Serialize)]
 struct Statement {
     serial: u64,
-    /// Seconds since 1970.
+    /// Unix time, in seconds.
     expires: u64,
 }
 
@@ -60,7 +61,7 @@ struct Port<'a> {
 
 #[derive(Serialize)]
 struct Refusal<'a> {
-    /// Seconds since 1970.
+    /// Unix time, in seconds.
     time: u64,
     address: &'a str,
     fingerprint: Option<String>,
@@ -71,7 +72,7 @@ struct Refusal<'a> {
 struct DiscoveryJson {
     /// The UDP port that all peers share.
     port: u16,
-    /// The UDP port of this daemon alone.
+    /// This daemon's private UDP port.
     own_port: u16,
     good: u64,
     forged: u64,
@@ -103,16 +104,16 @@ impl<'a> From<&'a RefusalView> for Refusal<'a> {
     }
 }
 
-impl From<HeardView> for DiscoveryJson {
-    fn from(heard: HeardView) -> Self {
+impl From<DiscoveryStats> for DiscoveryJson {
+    fn from(stats: DiscoveryStats) -> Self {
         Self {
-            port: heard.shared_port,
-            own_port: heard.port,
-            good: heard.good,
-            forged: heard.forged,
-            malformed: heard.malformed,
-            dropped: heard.dropped,
-            replayed: heard.replayed,
+            port: stats.shared_port,
+            own_port: stats.port,
+            good: stats.good,
+            forged: stats.forged,
+            malformed: stats.malformed,
+            dropped: stats.dropped,
+            replayed: stats.replayed,
         }
     }
 }
@@ -143,8 +144,8 @@ pub fn json(overview: &Overview, web: Option<SocketAddr>, peers: &[PeerView]) ->
     serde_json::to_string(&status).unwrap_or_default() + "\n"
 }
 
-/// The status as text: the daemon, and a line for each peer. With `verbose`, ports, trust and refusals are included, and a
-/// paragraph for each peer.
+/// The status as text: the daemon, then one line per peer. `verbose` adds ports, trust and rejected
+/// connections, and prints a paragraph per peer.
 pub fn text(
     overview: &Overview,
     web: Option<SocketAddr>,
@@ -168,7 +169,7 @@ pub fn text(
     line("key", &overview.fingerprint.to_string());
     line(
         "jobs",
-        &format!("{}: {}", overview.jobs, peers::busy(overview.load)),
+        &format!("{}: {}", overview.jobs, peers::describe_load(overview.load)),
     );
     if let Some(extent) = overview.confinement {
         line("confine", &extent.to_string());
@@ -185,7 +186,9 @@ pub fn text(
         }
         line(
             "Discovery",
-            &overview.discovery.map_or_else(|| "off".to_owned(), heard),
+            &overview
+                .discovery
+                .map_or_else(|| "off".to_owned(), describe_discovery),
         );
         line("trust", &trust(overview));
     } else {
@@ -203,7 +206,7 @@ pub fn text(
     let mut listed = peers.to_vec();
     let unknown = listed.iter().filter(|peer| peers::is_unknown(peer)).count();
     if listed.is_empty() {
-        text.push_str(&format!("\n{}", peers::NOBODY));
+        text.push_str(&format!("\n{}", peers::NO_PEERS));
     } else if unknown > MAX_UNKNOWN {
         listed.retain(|peer| !peers::is_unknown(peer));
         text.push_str(&peer_list(&listed, verbose));
@@ -219,7 +222,7 @@ pub fn text(
     text
 }
 
-/// How many of these peers are ready, and a line or a paragraph for each.
+/// The number of ready peers, followed by a line or a paragraph for each peer.
 fn peer_list(peers: &[PeerView], verbose: bool) -> String {
     let spare = peers
         .iter()
@@ -248,8 +251,8 @@ fn open_ports(overview: &Overview) -> String {
         .filter(|port| !port.name.starts_with("Local"))
         .filter_map(number)
         .collect();
-    let udp = overview.discovery.map_or(String::new(), |heard| {
-        format!(", UDP {}", heard.shared_port)
+    let udp = overview.discovery.map_or(String::new(), |stats| {
+        format!(", UDP {}", stats.shared_port)
     });
     format!(
         "TCP {}{udp} (must be reachable from other machines)",
@@ -257,16 +260,16 @@ fn open_ports(overview: &Overview) -> String {
     )
 }
 
-fn heard(heard: HeardView) -> String {
+fn describe_discovery(stats: DiscoveryStats) -> String {
     let mut text = format!(
         "UDP {}, {} datagrams received",
-        heard.shared_port, heard.good
+        stats.shared_port, stats.good
     );
     let others = [
-        (heard.forged, "forged"),
-        (heard.malformed, "malformed"),
-        (heard.replayed, "replayed"),
-        (heard.dropped, "dropped"),
+        (stats.forged, "forged"),
+        (stats.malformed, "malformed"),
+        (stats.replayed, "replayed"),
+        (stats.dropped, "dropped"),
     ];
     for (count, what) in others.into_iter().filter(|(count, _)| *count > 0) {
         text.push_str(&format!(", {count} {what}"));
@@ -287,7 +290,7 @@ fn trust(overview: &Overview) -> String {
     }
 }
 
-/// The latest refused connections of all ports, newest first.
+/// The most recently rejected connections on all ports, newest first.
 fn refusals(overview: &Overview, now: u64) -> String {
     let mut text = String::new();
     for (port, refusal) in latest_refusals(overview) {
@@ -304,7 +307,7 @@ fn refusals(overview: &Overview, now: u64) -> String {
     format!("\nrecently refused\n{text}")
 }
 
-/// Returns the latest refused connections, each with the name of its port, newest first.
+/// Returns the most recently rejected connections with their port names, newest first.
 pub fn latest_refusals(overview: &Overview) -> Vec<(&str, &RefusalView)> {
     let mut all = Vec::new();
     for port in &overview.ports {
@@ -319,7 +322,11 @@ pub fn latest_refusals(overview: &Overview) -> Vec<(&str, &RefusalView)> {
     all
 }
 
-/// The text before each status of `--watch`: on a terminal, it clears the screen.
+/// The string printed before each `--watch` update. On a terminal, it clears the screen.
 pub fn separator() -> &'static str {
-    if is_capable() { "\x1b[H\x1b[2J" } else { "\n" }
+    if supports_escapes() {
+        "\x1b[H\x1b[2J"
+    } else {
+        "\n"
+    }
 }

@@ -1,4 +1,4 @@
-//! `peerd log`: prints the end of the log file, and lines that are added to it.
+//! `peerd log`: prints the end of the log file and optionally follows it.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
@@ -16,8 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How many bytes are read at a time.
 const BLOCK_BYTES: usize = 64 * 1024;
 
-/// Prints the last `lines` lines. With `follow`, also prints new lines, until SIGINT or SIGTERM. Each text
-/// that `names` has first, such as a key, is replaced by its second.
+/// Prints the last `lines` lines. With `follow`, keeps printing new lines until SIGINT or SIGTERM.
+/// `names` lists `(key, name)` substitutions to apply to each line.
 pub fn tail(
     path: &Path,
     lines: usize,
@@ -34,7 +34,7 @@ pub fn tail(
     let mut out = io::stdout().lock();
     let mut tail = match File::open(path) {
         Ok(file) => Some(Tail::new(file, lines).map_err(failed)?),
-        // The file may still be created.
+        // The file may be created later.
         Err(error) if follow && error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(failed(error)),
     };
@@ -76,7 +76,7 @@ impl Tail {
         Ok(Self { file })
     }
 
-    /// Whether the path now belongs to another file.
+    /// Whether the path now refers to a different file.
     fn replaced(&self, path: &Path) -> bool {
         match (self.file.metadata(), std::fs::metadata(path)) {
             (Ok(open), Ok(named)) => !is_same_file(&open, &named),
@@ -111,7 +111,8 @@ impl Tail {
     }
 }
 
-/// The offset where the last `lines` lines begin. Reads backwards from the end, only as far as needed.
+/// The offset where the last `lines` lines begin. Reads backwards from the end, only as far as
+/// needed.
 fn last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
     let length = file.seek(SeekFrom::End(0))?;
     let mut start = length;
@@ -131,7 +132,7 @@ fn last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
             .filter(|(_, byte)| **byte == b'\n')
         {
             let after = begin + place as u64 + 1;
-            // No line begins after the newline at the end of the file.
+            // The trailing newline does not start another line.
             if after == length {
                 continue;
             }

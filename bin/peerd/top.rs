@@ -1,4 +1,4 @@
-//! `peerd top`: the cluster in a terminal, as charts and below them one of three views that scroll.
+//! `peerd top`: a terminal UI for the cluster, with charts above one of three scrollable views.
 
 use std::io::{self, IsTerminal, Stdout};
 use std::mem::ManuallyDrop;
@@ -9,7 +9,7 @@ use actix_rt::signal::unix::{SignalKind, signal};
 use flotilla_cluster::daemon_client::{AskError, Client};
 use flotilla_net::trust::identity::Home;
 use flotilla_os::unix_seconds;
-use flotilla_report::terminal::is_capable;
+use flotilla_report::terminal::supports_escapes;
 use ratatui::backend::CrosstermBackend;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use ratatui::layout::Constraint::{Fill, Length};
@@ -21,36 +21,36 @@ use ratatui::{Frame, Terminal};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use unicode_width::UnicodeWidthStr;
 
-use crate::peerd::cluster::words::{self, HourChart};
+use crate::peerd::cluster::display::{self, HourChart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 use crate::peerd::error::{CommandError, ServeError};
 use crate::peerd::online::Online;
 use crate::peerd::status::WATCH_INTERVAL;
 
-/// How long the daemon may take to answer before the screen is marked as out of date.
+/// How long the daemon may take to respond before the screen is marked as stale.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 
-/// A reason to draw again.
-enum TopNews {
+/// An event that triggers a redraw.
+enum TopEvent {
     Cluster(Box<Cluster>),
     Stale,
     Terminal(io::Result<Event>),
 }
 
-/// Shows the cluster until the user quits, or the daemon ends.
+/// Shows the cluster until the user quits or the daemon exits.
 pub fn top(home: &Home) -> Result<(), CommandError> {
     let daemon = Online::require(home)?;
-    if !is_capable() || !io::stdin().is_terminal() {
+    if !supports_escapes() || !io::stdin().is_terminal() {
         return Err(CommandError::NoScreen);
     }
     daemon.ask(async |client| {
-        // The first question makes the neighbours report.
+        // The first request prompts the neighbours to start reporting.
         client.activities().await?;
         let mut hangup = signal(SignalKind::hangup()).map_err(ServeError::Signals)?;
         let mut quit = signal(SignalKind::quit()).map_err(ServeError::Signals)?;
         let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
-        // Dropping a `Terminal` panics if the terminal has hung up.
+        // Never drop the `Terminal`: that panics if the terminal has hung up.
         let mut terminal = ManuallyDrop::new(ratatui::try_init()?);
         let ended = tokio::select! {
             ended = draw_until_quit(client, &mut terminal) => ended,
@@ -69,23 +69,23 @@ async fn draw_until_quit(
     client: &mut Client,
     terminal: &mut Terminal<CrosstermBackend<Stdout>>,
 ) -> Result<(), CommandError> {
-    let (sender, mut news) = unbounded_channel();
+    let (sender, mut events) = unbounded_channel();
     let keys = sender.clone();
-    // This thread ends with the process.
+    // This thread lives until the process exits.
     std::thread::Builder::new()
-        .spawn(move || while keys.send(TopNews::Terminal(event::read())).is_ok() {})?;
+        .spawn(move || while keys.send(TopEvent::Terminal(event::read())).is_ok() {})?;
     let drawing = async {
         let mut screen = TopScreen::default();
         let mut cluster = None;
         let mut is_stale = false;
-        while let Some(news) = news.recv().await {
-            match news {
-                TopNews::Cluster(latest) => {
+        while let Some(update) = events.recv().await {
+            match update {
+                TopEvent::Cluster(latest) => {
                     cluster = Some(latest);
                     is_stale = false;
                 }
-                TopNews::Stale => is_stale = true,
-                TopNews::Terminal(event) => {
+                TopEvent::Stale => is_stale = true,
+                TopEvent::Terminal(event) => {
                     match event?
                         .as_key_press_event()
                         .map(|key| (key.code, key.modifiers))
@@ -110,24 +110,27 @@ async fn draw_until_quit(
         }
         Ok(())
     };
-    // Side by side, so that keys work while the daemon is not responding.
+    // Run both concurrently, so that keys work while the daemon is not responding.
     tokio::select! {
         ended = drawing => ended,
         ended = poll_daemon(client, sender) => Ok(ended?),
     }
 }
 
-async fn poll_daemon(client: &mut Client, news: UnboundedSender<TopNews>) -> Result<(), AskError> {
+async fn poll_daemon(
+    client: &mut Client,
+    events: UnboundedSender<TopEvent>,
+) -> Result<(), AskError> {
     loop {
         let mut answer = pin!(ask_for_cluster(client));
         let cluster = match actix_rt::time::timeout(STALE_AFTER, &mut answer).await {
             Ok(cluster) => cluster?,
             Err(_) => {
-                let _ = news.send(TopNews::Stale);
+                let _ = events.send(TopEvent::Stale);
                 answer.await?
             }
         };
-        if news.send(TopNews::Cluster(Box::new(cluster))).is_err() {
+        if events.send(TopEvent::Cluster(Box::new(cluster))).is_err() {
             return Ok(());
         }
         actix_rt::time::sleep(WATCH_INTERVAL).await;
@@ -146,19 +149,19 @@ async fn ask_for_cluster(client: &mut Client) -> Result<Cluster, AskError> {
 }
 
 const VIEWS: [&str; 3] = ["Machines", "Trust", "Refused"];
-/// The widths of [`words::COLUMNS`].
+/// The widths of [`display::COLUMNS`].
 const WIDTHS: [usize; 5] = [9, 8, 7, 6, 10];
-/// The width of a run's bar.
+/// The width of a run's progress bar.
 const BAR: usize = 20;
 
-/// What the user has chosen to see.
+/// The selected view and scroll position.
 #[derive(Default)]
 struct TopScreen {
-    /// An index of [`VIEWS`].
+    /// An index into [`VIEWS`].
     view: usize,
-    /// Number of lines above the screen.
+    /// The number of lines scrolled off the top.
     scroll: usize,
-    /// Number of lines on it.
+    /// The number of visible lines.
     page: usize,
 }
 
@@ -197,15 +200,15 @@ impl TopScreen {
             name.bold()
                 + format!(
                     "{}; charts: {}",
-                    words::daemon(cluster),
-                    words::period(cluster)
+                    display::daemon(cluster),
+                    display::period(cluster)
                 )
                 .dim(),
             title,
         );
         let members = cluster.members();
         let areas: [Rect; 4] = Layout::horizontal([Fill(1); 4]).spacing(2).areas(charts);
-        for (one, area) in words::charts(cluster, &members).iter().zip(areas) {
+        for (one, area) in display::charts(cluster, &members).iter().zip(areas) {
             chart(frame, one, area);
         }
         let width = body.width.into();
@@ -216,10 +219,10 @@ impl TopScreen {
                 machines(cluster, &members, width),
             ]
             .concat(),
-            1 => chains(cluster, &cluster.trust(), "", ""),
+            1 => trust_tree(cluster, &cluster.trust(), "", ""),
             _ => refused(cluster, width),
         };
-        lines.extend(cluster.left_out().map(Line::from));
+        lines.extend(cluster.omitted_note().map(Line::from));
         self.page = body.height.into();
         let hidden = lines.len().saturating_sub(self.page);
         self.scroll = self.scroll.min(hidden);
@@ -240,7 +243,7 @@ impl TopScreen {
     }
 }
 
-/// Greys out what was drawn, and says why in the empty line below the title.
+/// Greys out the screen and shows the reason in the empty line below the title.
 fn mark_stale(frame: &mut Frame<'_>) {
     let area = frame.area();
     frame.buffer_mut().set_style(area, Style::reset().dim());
@@ -257,12 +260,12 @@ fn mark_stale(frame: &mut Frame<'_>) {
 
 fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
     let [text, bars] = Layout::vertical([Length(2), Length(2)]).areas(area);
-    let now = words::rounded(chart.now).bold() + format!(" {}", chart.of).dim();
+    let now = display::rounded(chart.now).bold() + format!(" {}", chart.of).dim();
     frame.render_widget(Paragraph::new(vec![chart.title.dim().into(), now]), text);
     let width = usize::from(bars.width);
     let samples = chart.hour.len();
     let peak = chart.peak().max(1.0);
-    // Two lines have 16 steps. Zero gets the first one, so that it differs from a gap.
+    // Two rows give 16 levels. Zero uses the first level, to distinguish it from missing data.
     let column = |at: usize| {
         let part = chart
             .hour
@@ -295,23 +298,23 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
     for member in members {
         for run in member.runs() {
             let done = run.total.map_or(0, |total| {
-                (words::fraction(run.finished, total) * BAR as f32) as usize
+                (display::fraction(run.finished, total) * BAR as f32) as usize
             });
             let mut bar = "━".repeat(done).cyan()
                 + "─".repeat(BAR - done).dim()
-                + Span::from(format!(" {}", words::progress(run)));
+                + Span::from(format!(" {}", display::progress(run)));
             if run.unexpected > 0 {
                 bar.push_span(format!(", {} unexpected", run.unexpected).red());
             }
             lines.extend([
-                words::subject(&run.subject).bold()
+                display::subject(&run.subject).bold()
                     + format!(" from {}", cluster.name(member.key)).dim(),
                 bar,
             ]);
         }
     }
     if lines.is_empty() {
-        lines.push(words::NO_RUNS.dim().into());
+        lines.push(display::NO_RUNS.dim().into());
     }
     lines.push(Line::default());
     lines
@@ -334,14 +337,15 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
                 .zip(WIDTHS)
                 .map(|(number, width)| Span::from(format!(" {number:>width$}"))),
         );
-        // A cut address would look like another one.
+        // Omit an address that does not fit, since a truncated one would look like a different
+        // address.
         if line.width() + 2 + place.width() <= width {
             line.push_span(format!("  {place}").dim());
         }
         line
     };
     let mut lines =
-        vec![row("Machine", "State".into(), words::COLUMNS, "").style(Style::new().reversed())];
+        vec![row("Machine", "State".into(), display::COLUMNS, "").style(Style::new().reversed())];
     for member in members {
         let color = match member.state {
             MemberState::Busy => Color::Cyan,
@@ -350,13 +354,13 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
             MemberState::Unusable => Color::Red,
             MemberState::Spare | MemberState::Away => Color::Reset,
         };
-        let numbers = words::numbers(member);
+        let numbers = display::numbers(member);
         let numbers = numbers
             .each_ref()
-            .map(|number| number.as_deref().unwrap_or(words::UNKNOWN));
+            .map(|number| number.as_deref().unwrap_or(display::UNKNOWN));
         lines.push(row(
             &cluster.name(member.key),
-            member.state.word().fg(color),
+            member.state.label().fg(color),
             numbers,
             &member.place,
         ));
@@ -367,7 +371,7 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
                 .flat_map(|trouble| wrapped("  ", trouble, width)),
         );
         lines.extend(
-            words::work(cluster, member)
+            display::work(cluster, member)
                 .into_iter()
                 .map(|(what, stage)| Span::from(format!("  {what}  ")) + stage.dim()),
         );
@@ -375,12 +379,12 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
     lines
 }
 
-/// The lines of a node, after `edge`, and of all below it, after `trunk`.
-fn chains(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> Vec<Line<'static>> {
+/// Renders a node prefixed with `edge`, and its descendants prefixed with `trunk`.
+fn trust_tree(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> Vec<Line<'static>> {
     let mut lines = vec![
         edge.to_owned().dim()
             + cluster.name(node.key).bold()
-            + format!("  {}", node.returned).dim(),
+            + format!("  {}", node.reverse_trust).dim(),
     ];
     for (at, next) in node.approves.iter().enumerate() {
         let (edge, below) = if at + 1 == node.approves.len() {
@@ -388,7 +392,7 @@ fn chains(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> Vec<L
         } else {
             ("├─ ", "│  ")
         };
-        lines.extend(chains(
+        lines.extend(trust_tree(
             cluster,
             next,
             &format!("{trunk}{edge}"),
@@ -400,17 +404,17 @@ fn chains(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> Vec<L
 
 fn refused(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
-    for one in cluster.turned_away() {
+    for one in cluster.rejections() {
         lines.push(one.who.bold() + format!("  {}", one.details).dim());
         lines.extend(wrapped("  ", &one.why, width));
     }
     if lines.is_empty() {
-        lines.push(words::NO_REFUSALS.dim().into());
+        lines.push(display::NO_REFUSALS.dim().into());
     }
     lines
 }
 
-/// Breaks a text between words. A `Paragraph` that wraps would neither indent, nor say how far it can scroll.
+/// Word-wraps `text`. A wrapping `Paragraph` would neither indent nor report how far it can scroll.
 fn wrapped(start: &str, text: &str, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     let mut line = start.to_owned();

@@ -1,5 +1,5 @@
-//! `approve`, `revoke`, `peers` and `status`. They ask the daemon if one runs; else, except for `status`, they use the files
-//! on disk.
+//! `approve`, `revoke`, `peers` and `status`. These commands query the daemon if it is running.
+//! Otherwise, all but `status` use the files on disk.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
@@ -14,7 +14,7 @@ use flotilla_messages::port::local::{Consequence, PeerView, Question};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_net::trust::identity::{AddressBook, Home, Lock, public_key_file};
-use flotilla_net::trust::{Effect, Input, Ledger, consequences};
+use flotilla_net::trust::{Effect, Input, PersistentTrust, consequences};
 use flotilla_os::unix_seconds;
 
 use crate::peerd::cli::{PeersArgs, StatusArgs};
@@ -22,10 +22,11 @@ use crate::peerd::error::CommandError;
 use crate::peerd::online::{Online, key_to_approve, key_to_revoke, names_by_key};
 use crate::peerd::{config, peers, print, status};
 
-/// Trusts a key: that of a file, or a known one by digits of its fingerprint. Unless `force` is set, a revoked key needs
-/// a confirmation.
+/// Trusts a key, given as a file or as a fingerprint prefix of a known key. A revoked key requires
+/// confirmation unless `force` is set.
 pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandError> {
-    // Never a file: somebody else could have put one of that name into this directory.
+    // Never treat hex digits as a path: somebody could have planted a file with that name in this
+    // directory.
     let digits = named
         .to_str()
         .filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
@@ -51,7 +52,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
                 Some(digits) => {
                     let name =
                         Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
-                    offline.ledger.key(&name).ok_or(CommandError::NoKey(name))?
+                    offline.trust.key(&name).ok_or(CommandError::NoKey(name))?
                 }
                 None => key_in(named)?,
             };
@@ -62,7 +63,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
     print(&change_text("approved", &changed))
 }
 
-/// Asks whether a key is to be approved although it was revoked. Without a terminal, the answer is no.
+/// Prompts before approving a revoked key. Without a terminal, the answer is no.
 fn confirm_if_revoked(
     key: Fingerprint,
     peers: &[PeerView],
@@ -80,7 +81,7 @@ fn confirm_if_revoked(
     }
     if io::stdin().is_terminal() {
         print(&format!(
-            "{} was {revocation}. Approve it all the same? [y/N] ",
+            "{} was {revocation}. Approve it anyway? [y/N] ",
             key.short()
         ))?;
         let mut answer = String::new();
@@ -94,7 +95,8 @@ fn confirm_if_revoked(
     Err(CommandError::Revoked(revocation.clone()))
 }
 
-/// Whether the user means a file. What is on disk has no say: a planted file could have the name of a machine.
+/// Whether the argument is a path. This ignores the file system, because a planted file could be
+/// named after a machine.
 fn means_file(named: &Path) -> bool {
     named.as_os_str().as_encoded_bytes().contains(&b'/')
         || named.extension().is_some_and(|end| end == "pem")
@@ -107,7 +109,8 @@ fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
     Ok(public_key_file(named)?)
 }
 
-/// Explains why a host name is not enough to approve a machine. The digits of a revoked one are not offered.
+/// Rejects an attempt to approve a machine by host name. The error never suggests the fingerprint
+/// of a revoked machine.
 fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
     let name = match named.to_str() {
         Some(name) if !means_file(named) => name,
@@ -117,7 +120,7 @@ fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
         .iter()
         .find(|peer| peer.name.as_deref() == Some(name) && peer.revocation.is_none())
     {
-        Some(peer) => Err(CommandError::OnlyNamed {
+        Some(peer) => Err(CommandError::ApprovalByName {
             name: name.to_owned(),
             digits: peer.fingerprint.short(),
         }),
@@ -125,7 +128,7 @@ fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
     }
 }
 
-/// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted machine.
+/// Revokes and blocks a key. `named` is a fingerprint prefix or the host name of a trusted machine.
 pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
     let changed = match Online::find(home)? {
         Some(daemon) => daemon.revoke(named)?,
@@ -138,7 +141,7 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
     print(&change_text("revoked", &changed))
 }
 
-/// Shows what is known of other machines.
+/// Shows what is known about other machines.
 pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
     let known = known_peers(home)?;
     print(&if args.json {
@@ -170,7 +173,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
     }
 }
 
-/// Returns the peers that this machine knows: from its daemon if one runs, otherwise from its files.
+/// Returns the known peers, from the daemon if it is running and otherwise from disk.
 fn known_peers(home: &Home) -> Result<Vec<PeerView>, CommandError> {
     Ok(match Online::find(home)? {
         Some(daemon) => daemon.peers()?,
@@ -178,8 +181,8 @@ fn known_peers(home: &Home) -> Result<Vec<PeerView>, CommandError> {
     })
 }
 
-/// Returns the keys of the trusted machines, each with the machine's name and the beginning of its key. Other machines may
-/// call themselves anything.
+/// Maps the key of each trusted machine to its name and short fingerprint. Untrusted machines are
+/// skipped, since they can claim any name.
 pub fn names_of_keys(home: &Home) -> Vec<(String, String)> {
     let known = known_peers(home)
         .inspect_err(|error| log::debug!("no names are known: {error}"))
@@ -207,7 +210,7 @@ fn change_text(
 ) -> String {
     let already = if *changed { "" } else { "already " };
     let name = match names.get(key) {
-        // A name that several machines share has the address in parentheses.
+        // An ambiguous name already ends with the address in parentheses.
         Some(name) if name.ends_with(')') => format!(", {name}"),
         Some(name) => format!(" ({name})"),
         None => String::new(),
@@ -227,7 +230,7 @@ fn change_text(
     text
 }
 
-/// The result of a change of trust.
+/// The result of a trust change.
 pub struct Changed {
     /// Whether anything was changed.
     pub changed: bool,
@@ -235,20 +238,20 @@ pub struct Changed {
     pub key: Fingerprint,
     /// The consequences for other keys.
     pub follows: Vec<Consequence>,
-    /// The host names of the machines with these keys, as far as they are known.
+    /// The host names for these keys, where known.
     pub names: BTreeMap<Fingerprint, String>,
 }
 
-/// The trust of a home directory, which is locked meanwhile.
+/// The trust state on disk, for use without a daemon. Holds the lock on the home directory.
 pub struct Offline {
-    ledger: Ledger,
+    trust: PersistentTrust,
     book: AddressBook,
     now: u64,
     _lock: Lock,
 }
 
 impl Offline {
-    /// Locks and reads the home. Warns on standard error of files that are ignored.
+    /// Locks and reads the home directory. Warns on stderr about ignored files.
     pub fn open(home: &Home) -> Result<Self, CommandError> {
         let policy = config::current(home)?.trust.policy();
         let lock = home.lock()?;
@@ -256,13 +259,13 @@ impl Offline {
             return Err(CommandError::Running(pid));
         }
         let now = unix_seconds();
-        // Only the daemon makes changes that are due by time: a command that only reads changes nothing.
-        let (ledger, warnings) = Ledger::open(home, policy, now)?;
+        // Only the daemon applies time-based changes, so that read-only commands modify nothing.
+        let (trust, warnings) = PersistentTrust::open(home, policy, now)?;
         for warning in warnings {
             notice!("peerd: warning: {warning}");
         }
         Ok(Self {
-            ledger,
+            trust,
             book: home.address_book(),
             now,
             _lock: lock,
@@ -271,19 +274,19 @@ impl Offline {
 
     /// All known keys, as peers.
     pub fn peers(&self) -> Vec<PeerView> {
-        let own = self.ledger.identity().fingerprint();
+        let own = self.trust.identity().fingerprint();
         let here = Viewpoint {
             now: Instant::now(),
             versions: SUPPORTED_VERSIONS,
             own,
             others: None,
         };
-        let standings = self.ledger.core().standings(self.now);
-        let peers = standings.iter().map(|standing| {
-            let entry = self.book.get(&standing.key).cloned();
+        let trust_statuses = self.trust.core().trust_statuses(self.now);
+        let peers = trust_statuses.iter().map(|trust_status| {
+            let entry = self.book.get(&trust_status.key).cloned();
             let seen = entry.map(PeerRecord::from_entry);
-            let mut peer = view(standing.key, seen.as_ref(), Some(standing), here);
-            if standing.trust.is_ok() {
+            let mut peer = view(trust_status.key, seen.as_ref(), Some(trust_status), here);
+            if trust_status.trust.is_ok() {
                 peer.obstacle = Some("peerd is not running here".to_owned());
                 peer.remedy = Some("run `peerd start`".to_owned());
             }
@@ -294,16 +297,16 @@ impl Offline {
 
     /// The fingerprints of all known keys.
     pub fn known(&self) -> impl Iterator<Item = Fingerprint> {
-        self.ledger
+        self.trust
             .core()
-            .standings(self.now)
+            .trust_statuses(self.now)
             .into_iter()
-            .map(|standing| standing.key)
+            .map(|trust_status| trust_status.key)
     }
 
-    /// Handles a command about this key, and saves the consequences.
+    /// Applies a command to this key and saves the result.
     pub fn change(&mut self, key: Fingerprint, input: Input) -> Result<Changed, CommandError> {
-        let handled = self.ledger.handle(self.now, input);
+        let handled = self.trust.handle(self.now, input);
         if let Some(error) = handled.unsaved {
             return Err(error.into());
         }

@@ -1,13 +1,15 @@
 //! `runner`, the command that runs tests.
 //!
-//! A command line becomes a run in these steps. Each folder imports only those above it:
+//! A command line becomes a run in these steps. Each module only imports those listed before it:
 //!
-//! 1. `args` declares the options, and [`main`] parses the command line. Nothing else does.
-//! 2. `config` merges the options with the environment and with `runner.toml`.
-//! 3. `resolve` makes a [`Request`](flotilla_run::Request) of them, which never changes.
-//! 4. `commands` has one file for each thing that can be done with it. The crate `flotilla-run` does the work.
+//! 1. `args` declares the options, and [`main`] is the only place that parses the command line.
+//! 2. `config` merges the options with the environment and `runner.toml`.
+//! 3. `resolve` turns them into an immutable [`Request`](flotilla_run::Request).
+//! 4. `commands` has one module per subcommand or mode. The `flotilla-run` crate does the actual
+//!    work.
 //!
-//! With `--sandbox`, the module `sandbox` takes over after the first step, and starts this program again inside a boundary.
+//! With `--sandbox`, the `sandbox` module takes over after the first step and re-executes this
+//! program inside the sandbox.
 
 pub(crate) mod args;
 pub(crate) mod commands;
@@ -21,7 +23,7 @@ use clap::ArgMatches;
 use clap::error::ErrorKind;
 use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
-use flotilla_os::stdio::keep_descriptors;
+use flotilla_os::stdio::set_inherited_cloexec;
 use flotilla_run::request::Environment;
 use flotilla_suites::{Layout, find_root};
 use log::LevelFilter;
@@ -29,9 +31,9 @@ use log::LevelFilter;
 use self::commands::{help, subcommand};
 use crate::{helper_process, manual};
 
-/// Runs a command line, given without the program's name.
+/// Runs `runner` with the given arguments (without the program name).
 pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
-    keep_descriptors();
+    set_inherited_cloexec();
     explain_thread_panics();
     manual::answer_completion(|| commands::completion::with_completers(commands::whole()));
     helper_process::run(&words).unwrap_or_else(|| run(&words).into())
@@ -44,9 +46,10 @@ fn run(words: &[OsString]) -> u8 {
         Ok(found) => found.unwrap_or(("run", words)),
         Err(error) => return usage_error(&error).into(),
     };
-    // The words after `shell` are those of a script, and those after `help` need not be valid.
+    // Don't parse `shell`, whose arguments belong to the script, or `help`, whose arguments need
+    // not be valid.
     let parsed = (!matches!(name, "shell" | "help")).then(|| parse(name, rest));
-    // This must come before anything looks at the checkout.
+    // This must happen before anything accesses the checkout.
     if let Some(Ok(matches)) = &parsed
         && let Some(code) = sandbox::run_if_requested(name, matches, &environment)
     {
@@ -68,7 +71,7 @@ fn usage_error(error: &subcommand::SubcommandError) -> ExitCode {
     ExitCode::Usage
 }
 
-/// Runs a subcommand whose `words` were `parsed`, or prints its help or its usage error.
+/// Runs a subcommand with its `parsed` arguments, or prints its help or usage error.
 fn run_parsed(
     name: &str,
     words: &[OsString],
@@ -95,18 +98,18 @@ fn run_parsed(
     }
 }
 
-/// Parses the words after the name of a subcommand.
+/// Parses the arguments that follow a subcommand's name.
 fn parse(name: &str, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let mut line = vec![OsString::from("runner")];
     if name == "list" {
-        // With the option, clap refuses those that need a run.
+        // Adding `--list` makes clap reject the options that require a run.
         line.push("--list".into());
     }
-    line.extend(args::joined(words.iter().cloned()));
+    line.extend(args::join_optional_values(words.iter().cloned()));
     commands::command(name).try_get_matches_from(line)
 }
 
-/// Starts logging. Warns of an invalid level and ignores it.
+/// Starts logging. Warns about an invalid level and ignores it.
 fn start_logging() {
     let given = std::env::var("FLOTILLA_LOG").ok();
     let level = match given.as_deref().map(str::parse) {
@@ -125,7 +128,7 @@ fn start_logging() {
             out.finish(format_args!("runner: {level}: {message}"));
         })
         .level(level)
-        // fern itself panics if writing to standard error fails.
+        // Use a callback, because fern's own stderr output panics if a write fails.
         .chain(fern::Output::call(|record| notice!("{}", record.args())))
         .apply();
     if let Err(error) = started {

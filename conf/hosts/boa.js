@@ -9,7 +9,7 @@
   define("print", function (text) { log(toText(text)); });
   define("$262", {
     global: global,
-    // A detached buffer stays detached.
+    // Detaching an already detached buffer is not an error.
     detachArrayBuffer: transfer && function (buffer) { if (!buffer.detached) transfer.call(buffer); },
   });
 })(globalThis);

@@ -1,4 +1,4 @@
-// test262 on d8 since V8 5.4: $262, as INTERPRETING.md has it. `print` is d8's own.
+// test262 on d8 since V8 5.4: $262, as specified in INTERPRETING.md. `print` is built in.
 // Use only ES2015 syntax and known %natives: otherwise an old d8 rejects this file.
 (function (global) {
   var define = function (object, name, value) {
@@ -14,7 +14,7 @@
     try {
       detach = evaluate("(function (buffer) { %ArrayBufferDetach(buffer); })");
     } catch (unknown) {
-      // Its older name.
+      // The name in older versions.
       detach = evaluate("(function (buffer) { %ArrayBufferNeuter(buffer); })");
     }
     detach(buffer);
@@ -42,8 +42,8 @@
     return $262;
   };
 
-  // An agent is a Worker. Messages to it wake it. Reports come back with getMessage, which blocks, so agents count
-  // their reports in shared memory.
+  // An agent is a Worker, which is woken by messages. Reports are received with getMessage, which blocks, so agents count their
+  // reports in shared memory.
   function agents() {
     var workers = [];
     var READY = 0, RECEIVED = 1, REPORTS = 2;

@@ -1,6 +1,6 @@
 // test262 on Hermes, as far as its shell supports it. `print` is built in.
 (function (global) {
-  // Later versions have a $262 of their own, which only gets what it lacks.
+  // Later versions define $262, in which case only the missing members are added.
   var $262 = global.$262 || {};
   $262.global = $262.global || global;
   $262.gc = $262.gc || global.gc;

@@ -1,5 +1,5 @@
-// test262 on node: see INTERPRETING.md, "Host-Defined Functions". Runs as a CommonJS module; tests see what it defines
-// the test through the global object alone.
+// test262 on node: see INTERPRETING.md, "Host-Defined Functions". Runs as a CommonJS module, so tests see its definitions only
+// through the global object.
 "use strict";
 const vm = require("vm");
 const fs = require("fs");
@@ -9,8 +9,8 @@ const mainGlobal = globalThis;
 const exit = process.exit.bind(process);
 const define = (object, name, value) =>
   Reflect.defineProperty(object, name, { value, writable: true, enumerable: false, configurable: true });
-// The mark of a test's end is printed after the test has changed or deleted what it liked, such as the `length` of typed
-// arrays. A short text is written at once, so it needs none of that.
+// The end mark is printed after the test may have changed or deleted anything, such as the `length` of typed arrays. A short
+// string is written in a single call, which depends on none of that.
 const encode = TextEncoder.prototype.encode.bind(new TextEncoder());
 const stdoutOfDeno = globalThis.Deno?.stdout;
 const printShort = (text) => (stdoutOfDeno ? stdoutOfDeno.writeSync(encode(text)) : fs.writeSync(1, text));
@@ -20,7 +20,7 @@ const say = (descriptor, text) => {
   for (let at = 0; at < bytes.length; ) at += fs.writeSync(descriptor, bytes, at);
 };
 
-// test262's own errors are no Errors, so nothing but this tells where one was made.
+// test262's errors are not Error instances, so this is the only record of where one was created.
 const stacks = new WeakMap();
 const NativeError = Error;
 function noteStacks() {
@@ -48,7 +48,7 @@ function report(phase, error) {
   try {
     message = String(error !== null && typeof error === "object" ? error.message : error);
     stack = String((error && error.stack) || stacks.get(error) || "");
-    // The frames of this file say nothing of the test.
+    // Stack frames from this file are irrelevant to the test.
     stack = stack.replace(/\n    at [^\n]*\(node:(?:internal\/)?vm[^]*$/, "");
   } catch {}
   say(2, `Test262:Uncaught:${phase}:${type}: ${message}\n${stack}\n`);
@@ -59,16 +59,16 @@ function fail(phase, error) {
   exit(1);
 }
 process.on("uncaughtException", (error) => fail("runtime", error));
-// An unhandled rejected promise is not an error in the language.
+// An unhandled promise rejection is not an error in the language.
 process.on("unhandledRejection", () => {});
 
-// Ends the process when nothing is left to do. The runtime would exit with 0, even if a module still waits.
+// Exits when nothing is left to do. The runtime would exit with code 0 even if a module is still pending.
 let isModuleWaiting = false;
 function end() {
   if (isModuleWaiting) say(2, "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n");
   exit(isModuleWaiting ? 1 : 0);
 }
-// Deno would go on with code of its own, which throws if the test has changed arrays or has closed the global object.
+// Deno would go on to run internal code, which throws if the test has modified arrays or locked down the global object.
 if (typeof Deno === "object") {
   process.on("beforeExit", end);
   define(globalThis, Symbol.for("Deno.isUnloadDispatched"), true);
@@ -105,7 +105,7 @@ function moduleAt(file, type) {
 const typeOf = (attributes) => (attributes ? attributes.type : undefined);
 const at = (specifier, file) => path.resolve(path.dirname(file), specifier);
 
-// One at a time: node cannot link a module twice at the same time.
+// Link one module at a time, because node cannot link the same module concurrently.
 function link(module) {
   const linked = linking.then(async () => {
     if (module.status === "unlinked") {
@@ -119,7 +119,7 @@ function link(module) {
 
 const importer = (file) => async (specifier, _, attributes, phase) => {
   const module = moduleAt(at(specifier, file), typeOf(attributes));
-  // Bun's `vm` leaves this to the loader. Its own one answers in the same way.
+  // Bun's `vm` leaves this to the loader. Bun's default loader throws the same error.
   if (phase === "source" && typeof Bun === "object") throw new SyntaxError("a module of JavaScript has no source");
   await link(module);
   await module.evaluate();
@@ -166,7 +166,7 @@ function install(global, context, file) {
   };
   const source = Reflect.getPrototypeOf(WebAssembly.Module);
   if (source !== Function.prototype) $262.AbstractModuleSource = source;
-  // What a warm test prints after its answer would be taken for the words of a later one.
+  // Output from a warm test after its result would be attributed to a later test.
   const owner = realm;
   define(global, "print", (text) => { if (realm === owner) say(1, `${text}\n`); });
   define(global, "$262", $262);
@@ -243,7 +243,7 @@ function agentMain() {
   require("vm").runInThisContext(source, { filename: "agent", displayErrors: false });
 }
 
-// The harness and the test are scripts of their own. The line of the directive is no line of the test's file.
+// The harness and the test are separate scripts. The directive's line is not part of the test file, hence the line offset.
 function run(file, harness, strict, test) {
   install(globalThis, undefined, file);
   evaluate(harness, file, { filename: "harness" });
@@ -314,7 +314,7 @@ async function serve() {
 
 const harnesses = new Map();
 
-// After a module, `source` is the script that marks its end.
+// For a module, `source` is the script that prints the end mark.
 function startInRealm(onError, goal, file, harness, source) {
   const context = (realm = vm.createContext(dontContextify ?? Object.create(null)));
   const options = { displayErrors: false };

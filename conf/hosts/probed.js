@@ -1,4 +1,4 @@
-// test262 needs `print` and `$262`. What the shell lacks of them is made here, as far as JavaScript can.
+// test262 needs `print` and `$262`. Whatever the shell lacks is defined here, as far as plain JavaScript allows.
 (function (global) {
   function define(name, value) {
     if (!Object.defineProperty) global[name] = value;
@@ -13,7 +13,7 @@
   if (typeof $262 === "undefined") define("$262", {
     global: global,
     gc: global.gc,
-    // A detached buffer stays detached.
+    // Detaching an already detached buffer is not an error.
     detachArrayBuffer: transfer ? function (buffer) { if (!buffer.detached) transfer.call(buffer); } : undefined
   });
 })(typeof globalThis === "object" ? globalThis : this || Function("return this")());

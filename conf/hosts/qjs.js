@@ -1,4 +1,4 @@
-// test262 on qjs --std: $262 as far as its modules `std` and `os` allow. `print` is qjs's own.
+// test262 on qjs --std: $262, as far as the `std` and `os` modules allow. `print` is built in.
 (function (global) {
   var transfer = ArrayBuffer.prototype.transfer;
   var library = global.std;
@@ -9,7 +9,7 @@
     global: global,
     gc: function () { library.gc(); },
     evalScript: function (code) { return library.evalScript(code); },
-    // A detached buffer stays detached.
+    // Detaching an already detached buffer is not an error.
     detachArrayBuffer: function (buffer) { if (!buffer.detached) transfer.call(buffer); },
     // QuickJS patches the harness of its checkout to call this; the patch's own fallback fails for large ranges.
     codePointRange: function (start, end) {

@@ -1,15 +1,15 @@
-// A warm engine on QuickJS' API, for the host quickjs-warm.toml. Build it in a checkout of quickjs-ng:
+// A warm engine built on the QuickJS API, for the host quickjs-warm.toml. Build it in a checkout of quickjs-ng:
 //
 //   cc -O2 -D_GNU_SOURCE -I. quickjs-warm.c build/libqjs-libc.a build/libqjs.a -lm -lpthread -o build/quickjs-warm
 //
-// With a file, it runs that test and exits. Without one, it serves the tests that come on standard input.
+// Given a file, the program runs that test and exits. Otherwise, it runs each test requested on standard input.
 
-// $262, print and the loader of modules are those of the engine's own runner.
+// Reuse $262, print and the module loader from the engine's upstream runner.
 #define main run_test262_main
 #include "run-test262.c"
 #undef main
 
-// The parts of a test's file. Each ends with NUL, and only the last one may contain that too.
+// The parts of a test file. Each is NUL-terminated, and only the last may contain embedded NULs.
 enum { GOAL, PATH, HARNESS, SCRIPT, PARTS };
 
 typedef struct {
@@ -17,7 +17,7 @@ typedef struct {
     size_t length;
 } Text;
 
-// Parsing the harness takes longer than most tests do, so its bytecode is kept. Only bytes outlive a runtime.
+// Parsing the harness takes longer than most tests do, so it is cached as bytecode, which outlives a runtime.
 typedef struct Harness {
     struct Harness *next;
     Text source, bytecode;
@@ -65,7 +65,7 @@ static JSModuleDef *load_module(JSContext *ctx, const char *name, void *path, JS
     return js_module_loader_test(ctx, name, path, attributes);
 }
 
-// Prints the pending error as the host's pattern expects it. Returns the exit code of its test.
+// Prints the pending error in the format that the host's pattern expects. Returns the test's exit code.
 static int report(JSContext *ctx, const char *phase)
 {
     JSValue error = JS_GetException(ctx);
@@ -128,7 +128,7 @@ static int run_module(JSContext *ctx, const char *path, Text mark)
     return exit_code;
 }
 
-// Reads a test's file. Returns its bytes, into which the parts point.
+// Reads a test file. Returns the buffer that `parts` point into.
 static char *read_parts(const char *file, Text parts[PARTS])
 {
     size_t length, start = 0;
@@ -142,7 +142,7 @@ static char *read_parts(const char *file, Text parts[PARTS])
     return text;
 }
 
-// Runs the test of a file in a new runtime. Returns its exit code.
+// Runs a test file in a new runtime. Returns the test's exit code.
 static int run_file(const char *file, bool can_block)
 {
     static ThreadLocalStorage agents;

@@ -1,6 +1,6 @@
 // test262 on Rhino: see INTERPRETING.md, "Host-Defined Functions". Each test gets a new global object, cold or warm.
 var context = org.mozilla.javascript.Context.getCurrentContext();
-// The shell's own reporter would print a syntax error, and throw one without its message.
+// The shell's default reporter would print a syntax error, then throw one without its message.
 context.setErrorReporter(new org.mozilla.javascript.ErrorReporter({
   warning() {},
   error(message, file, line) { throw new SyntaxError(message + " (" + file + ":" + line + ")"); },
@@ -8,7 +8,7 @@ context.setErrorReporter(new org.mozilla.javascript.ErrorReporter({
     new org.mozilla.javascript.EvaluatorException(message, file, line, text, column),
 }));
 
-// Returns the $262 of a new realm. Its functions are made in that realm, so that a test cannot reach this one.
+// Returns the $262 of a new realm. Its functions are created in that realm, so that a test cannot reach this one.
 function createRealm() {
   var global = context.initSafeStandardObjects();
   var install = context.evaluateString(global, "(" + function (print, evalScript, createRealm, gc) {
@@ -46,7 +46,7 @@ function run(path, harness, test) {
   }
 }
 
-// Runs a script and its promise jobs. Those of a failed script run too: the next test would meet them in the queue.
+// Runs a script and its promise jobs. A failed script's jobs run too, or they would remain queued for the next test.
 function execute(script, global) {
   try {
     EXEC.invoke(script, context, global);
@@ -68,7 +68,7 @@ function report(phase, error) {
   java.lang.System.err.println("Test262:Uncaught:" + phase + ":" + text);
 }
 
-// --warm: serves the tests that come on standard input.
+// --warm: runs the tests that arrive on standard input.
 function serve() {
   var input = new java.io.BufferedReader(new java.io.InputStreamReader(java.lang.System["in"], "UTF-8"));
   for (var line; (line = input.readLine()) !== null; ) {

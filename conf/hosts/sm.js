@@ -1,4 +1,4 @@
-// test262 on SpiderMonkey's shell: $262 made from its own functions. `print` is built in.
+// test262 on SpiderMonkey's shell: $262, implemented with the shell's functions. `print` is built in.
 (function (global) {
   var makeGlobal = global.newGlobal;
   var runScript = global.evaluate;

@@ -1,5 +1,5 @@
-// The driver of the Web Platform Tests. `host` has the functions of the section [wpt] of a host, and `plan` describes one test:
-// see docs/reference/wpt.md. A test may replace any built-in, so all that is needed after its start is saved before.
+// The driver for the Web Platform Tests. `host` contains the functions from a host's [wpt] section, and `plan` describes one
+// test: see docs/reference/wpt.md. A test may replace any built-in, so everything needed after it starts is saved beforehand.
 (function (host, plan) {
   "use strict";
   var scope = globalThis;
@@ -19,7 +19,7 @@
     Object.defineProperty(scope, name, { value: value, writable: true, configurable: true });
   };
 
-  // Runs scripts in order, as a page does. Without the host's help they are joined, so that they share their constants.
+  // Runs scripts in order, like a page. Without `host.evalScript` they are concatenated, so that they share their constants.
   function evaluate(scripts, onError) {
     var joined = { path: "", text: ";" + scripts.map(function (script) { return script.text; }).join("\n;") };
     var all = host.evalScript ? scripts : [joined];
@@ -33,7 +33,7 @@
     }
   }
 
-  // Records, as messages/judge/src/subtests/records.rs reads them.
+  // Prints records in the format that messages/judge/src/subtests/records.rs parses.
   var mark = "@" + Math.random().toString(36).slice(2) + Math.random().toString(36).slice(2);
   var SUBTEST = ["PASS", "FAIL", "TIMEOUT", "NOTRUN", "PRECONDITION_FAILED"];
   var HARNESS = ["PASS", "ERROR", "TIMEOUT", "PRECONDITION_FAILED"];
@@ -54,14 +54,14 @@
     }
   }
 
-  // Returns a text in quotes, in ASCII. A lone surrogate is written as testharness.js writes it.
+  // Returns a string quoted and escaped to ASCII. A lone surrogate is written the way testharness.js writes it.
   function quoted(value, maxLength) {
     var text = value === null || value === undefined ? "" : describe(value);
     var result = '"';
     for (var i = 0; i < text.length && i < maxLength; i++) {
       var code = codeAt(text, i);
       if (code >> 10 === 0x36 && codeAt(text, i + 1) >> 10 === 0x37) code = 0x10000 + ((code & 1023) << 10) + (codeAt(text, ++i) & 1023);
-      // The console of some runtimes takes % for a format.
+      // The console of some runtimes treats % as a format specifier.
       if (code >= 32 && code < 127 && text[i] !== '"' && text[i] !== "\\" && text[i] !== "%") result += text[i];
       else result += code >> 11 === 0x1b ? "U+" + hex(code) : "\\u{" + hex(code) + "}";
     }
@@ -92,12 +92,12 @@
     finish("harness\t" + status + "\t" + quoted(message, 1000));
   }
 
-  // A runtime ends when it has nothing to wait for, although a timer of the test may be due. A page would stay.
+  // A runtime exits when it has nothing to wait for, even if a test's timer may still be due. A page would stay alive.
   function stay() {
     if (!isComplete && setTimer) setTimer(stay, 100);
   }
 
-  // The global object of a page, as far as tests look at it.
+  // Emulates a page's global object, as far as tests inspect it.
   var parts = /^((\w+:)\/\/(([^:/]*):?(\d*)))([^?#]*)([^#]*)(.*)$/.exec(plan.url);
   var page = {
     href: plan.url, origin: parts[1], protocol: parts[2], host: parts[3], hostname: parts[4], port: parts[5],
@@ -106,7 +106,7 @@
   if (!scope.self) define("self", scope);
   if (!scope.window && plan.scope === "window") define("window", scope);
   if (!scope.location) define("location", page);
-  // idlharness.js asks which kind of global object this is.
+  // idlharness.js checks which kind of global object this is.
   if (!scope.Window) define("Window", Object.getPrototypeOf(scope).constructor);
   if (plan.title) define("META_TITLE", plan.title);
   define("GLOBAL", {
@@ -116,7 +116,7 @@
   });
   if (host.locate) host.locate(plan.url);
 
-  // Returns the path of a URL below the page's origin, or null. The runtime's own URL may be what is being tested.
+  // Returns the path of a URL below the page's origin, or null. Avoids the runtime's URL, which may be under test.
   function pathOf(url) {
     var path = url.indexOf(page.origin + "/") === 0 ? url.slice(page.origin.length) : url;
     if (/^([a-z][a-z\d+.-]*:|\/\/)/i.test(path)) return null;
@@ -129,7 +129,7 @@
     return kept.join("/").replace(/^\/?/, "/");
   }
 
-  // Returns the bytes of a file of the checkout, or null. After a skip, the test may go on, but nothing more is recorded.
+  // Returns the bytes of a file in the checkout, or null. After a skip, the test may continue, but nothing more is recorded.
   function read(path) {
     if (!host.read) skip("the test fetches a file, and the host has no function `read`; see 'runner help wpt'");
     if (/^[^?#]*\.py($|[?#])|[?&]pipe=/.test(path)) skip("the test fetches " + path + ", which needs WPT's server (tools/serve)");
@@ -140,7 +140,7 @@
     }
   }
 
-  // The smoke test also checks `read`. Otherwise a wrong one would look like missing files to all tests.
+  // The smoke test also checks `read`. Otherwise a broken implementation would look like missing files in every test.
   function checkRead() {
     var bytes = read(plan.harness.path);
     if (bytes && typeof bytes[0] === "number") return;
@@ -166,7 +166,7 @@
     };
   }
 
-  // Relative URLs lead to the server, or else straight to the files of the checkout.
+  // Relative URLs resolve to the server if there is one, or else directly to the files of the checkout.
   var ownFetch = scope.fetch;
   if (!(plan.hasServer && (host.locate || !ownFetch))) {
     scope.fetch = function fetch(resource) {
@@ -181,7 +181,7 @@
     };
   }
 
-  // A shared script may lead the test to a TLS port that it cannot use. That is not the runtime's fault, so the test is skipped.
+  // A shared script may direct the test to a TLS port that it cannot use. That is not a runtime bug, so the test is skipped.
   function skipOnTls(owner, name) {
     if (!owner || !owner[name]) return;
     var tlsPort = new RegExp("(:|%3A)(" + plan.untrusted.ports.join("|") + ")(?!\\d)", "i");
@@ -208,7 +208,7 @@
     });
   }
 
-  // Loads testharness.js. Returns its listeners for errors, which then work the same on every runtime.
+  // Loads testharness.js. Returns its error listeners, which then work the same on every runtime.
   function loadHarness() {
     var listeners = {};
     var own = Object.getOwnPropertyDescriptor(scope, "addEventListener");
@@ -219,7 +219,7 @@
     return listeners;
   }
 
-  // Makes a global function report the errors of the callback that it gets.
+  // Wraps a global function so that errors thrown by its callback are reported.
   function catchErrors(name, onError) {
     var own = scope[name];
     if (!own) return;
@@ -241,14 +241,14 @@
       addEventListener("error", function (event) { event.preventDefault(); onError(event.error); });
       addEventListener("unhandledrejection", function (event) { event.preventDefault(); onRejection(event.reason); });
     } else {
-      // Some runtimes only log an error in a callback, and go on.
+      // Some runtimes only log an error in a callback, and continue.
       ["setTimeout", "setInterval", "queueMicrotask"].forEach(function (name) { catchErrors(name, onError); });
       return false;
     }
     return true;
   }
 
-  // Returns the line of the test's own file in which a subtest has failed, or 0. Only scripts with a name have one.
+  // Returns the line in the test file at which a subtest failed, or 0. Only named scripts have line information.
   function lineOf(test) {
     try {
       var file = plan.scripts[plan.scripts.length - 1].path + ":";
@@ -258,16 +258,16 @@
     }
   }
 
-  // Records each subtest when it is created, when it starts and when it ends, so that one that never ends is known too.
+  // Records each subtest when it is created, starts and finishes, so that a subtest that never finishes is reported too.
   function listenForSubtests() {
-    // The harness counts from 0 or from 1, depending on its age.
+    // The harness numbers subtests from 0 or from 1, depending on its version.
     var known = Object.create(null), count = 0;
     function recordStatus(test, message, line) {
       var subtest = known[test.index];
       subtest.status = test.status;
       record("status\t" + subtest.index + "\t" + SUBTEST[test.status] + "\t" + quoted(message, 1000) + "\t" + line);
     }
-    // The harness calls this at the creation, and before each step.
+    // The harness calls this when a subtest is created, and before each step.
     add_test_state_callback(function (test) {
       if (!known[test.index]) {
         known[test.index] = { index: count++, status: NOT_RUN };
@@ -277,7 +277,7 @@
     add_result_callback(function (test) { recordStatus(test, test.message, test.stack ? lineOf(test) : 0); });
   }
 
-  // The harness takes the page for loaded at the next promise job, so all of this must happen in one go.
+  // The harness considers the page loaded at the next promise job, so all of this must run synchronously.
   function start() {
     var listeners = loadHarness();
     if (isComplete) return;
@@ -294,7 +294,7 @@
     });
     // The harness reports only its last error, and only when it completes, which a file that hangs never does.
     var allowsErrors = false;
-    // It also keeps to itself whether the file allows errors.
+    // Nor does it expose whether the file allows errors.
     ["setup", "promise_setup"].forEach(function (name) {
       var own = scope[name];
       if (!own) return;

@@ -1,4 +1,5 @@
-//! Reads any CBOR as a neighbour's activity: what is kept of it is small, and has no control characters.
+//! Reads any CBOR as a neighbour's activity: what is kept of it is small, and has no control
+//! characters.
 
 #![no_main]
 

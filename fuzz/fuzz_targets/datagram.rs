@@ -1,6 +1,6 @@
-//! Feeds datagrams to their reader: raw bytes, a valid datagram with changes, and the same signed again by its
-//! sender, which reaches the code after the signature check. Nothing panics, and whatever opens was signed by the key
-//! it names.
+//! Feeds datagrams to their reader: raw bytes, a valid datagram with changes, and the same signed
+//! again by its sender, which reaches the code after the signature check. Nothing panics, and
+//! whatever opens was signed by the key it names.
 
 #![no_main]
 
@@ -41,7 +41,7 @@ fuzz_target!(|input: &[u8]| {
     let signature = Signature::from_bytes(signature);
     issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");
     assert_eq!(datagram.fingerprint, Fingerprint::from_key(&issuer));
-    assert!(Datagram::names(&bytes, &issuer, datagram.presence.boot));
+    assert!(Datagram::claims_issuer(&bytes, &issuer, datagram.presence.boot));
     let Presence { interval, protocol, work_port, status_port, unicast_port, .. } = datagram.presence;
     assert!((5..=300).contains(&interval) && protocol.0 <= protocol.1);
     assert!(work_port != 0 && status_port != 0 && unicast_port != 0);

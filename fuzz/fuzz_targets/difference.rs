@@ -1,5 +1,5 @@
-//! Feeds differences to their reader as a client would: raw bytes, and a valid difference with changes. Nothing panics,
-//! and the result is the blob that was asked for, or none.
+//! Feeds differences to their reader as a client would: raw bytes, and a valid difference with
+//! changes. Nothing panics, and the result is the blob that was asked for, or none.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Feeds any bytes to the reader of event logs: as a file, which may be a zip file or compressed, and in place of a part
-//! of a valid log. A log that it accepts has exactly one end.
+//! Feeds any bytes to the reader of event logs: as a file, which may be a zip file or compressed,
+//! and in place of a part of a valid log. A log that it accepts has exactly one end.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Feeds any bytes to the readers of expectations files (plain lists, tables, and the files of engines): they must
-//! accept or reject them, and accepted entries must be found by name.
+//! Feeds any bytes to the readers of expectations files (plain lists, tables, and the files of
+//! engines): they must accept or reject them, and accepted entries must be found by name.
 
 #![no_main]
 
@@ -48,7 +48,7 @@ fn check(read: Result<EntryFile, Diagnostic>) {
                         file.within(suite, entry).filter(|name| !name.contains(['*', '[']))
                     {
                         let part = Some((entry.variant.unwrap_or(0), false));
-                        let general = entry.half.is_none();
+                        let general = entry.strictness.is_none();
                         let mut found = layer.matching(Subject::named(name), part);
                         assert!(!general || found.any(|found| found == entry));
                     }

@@ -1,5 +1,6 @@
-//! Feeds any CHECK lines and any output to the judge of the suite filecheck, and to that of custom suites. Each does not panic, judges within its
-//! budget of work and gives a reason for each failure; CHECK lines made from the lines of the output in order pass.
+//! Feeds any CHECK lines and any output to the judge of the suite filecheck, and to that of custom
+//! suites. Each does not panic, judges within its budget of work and gives a reason for each
+//! failure; CHECK lines made from the lines of the output in order pass.
 
 #![no_main]
 
@@ -17,7 +18,8 @@ fuzz_target!(|input: (&[u8], &[u8])| {
         let judgement = judge(&Judge::Checks(Checks { compare, ..Checks::default() }), &output, Some(test));
         assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
     }
-    // A line may contain anything except CHECK and the characters that only Python treats as whitespace.
+    // A line may contain anything except CHECK and the characters that only Python treats as
+    // whitespace.
     let text = output.stdout.text();
     let lines = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
     let test: String = lines

@@ -1,6 +1,6 @@
-//! Feeds greetings to the frame reader as an unknown peer would: raw bytes, a valid greeting with changes, and any
-//! CBOR in a valid frame. Nothing panics or exceeds the limits, and whatever is read can be written and read again
-//! with the same result.
+//! Feeds greetings to the frame reader as an unknown peer would: raw bytes, a valid greeting with
+//! changes, and any CBOR in a valid frame. Nothing panics or exceeds the limits, and whatever is
+//! read can be written and read again with the same result.
 
 #![no_main]
 
@@ -57,13 +57,13 @@ fn frame(greeting: &Greeting) -> BytesMut {
 }
 
 fn read(bytes: &[u8]) -> Option<Greeting> {
-    // Encoded again, it may exceed the limit a little: a field may have been missing, or a number may have had a
-    // short form.
+    // Encoded again, it may exceed the limit a little: a field may have been missing, or a number
+    // may have had a short form.
     Codec::new(Limits::ESTABLISHED).decode(&mut BytesMut::from(bytes)).ok().flatten()
 }
 
-/// The CBOR of a greeting. It is too short for snappy to compress, so the frame contains it unchanged after the
-/// header.
+/// The CBOR of a greeting. It is too short for snappy to compress, so the frame contains it
+/// unchanged after the header.
 fn cbor(greeting: &Greeting) -> Vec<u8> {
     let frame = frame(greeting);
     // The length, snappy's length in one byte, and the tag of one literal in one or two bytes.

@@ -1,5 +1,5 @@
-//! Feeds hints to their reader as a neighbour would: raw bytes, and a signed hint with changes. Nothing panics, and a
-//! hint verifies only with the content and the key that it was signed with.
+//! Feeds hints to their reader as a neighbour would: raw bytes, and a signed hint with changes.
+//! Nothing panics, and a hint verifies only with the content and the key that it was signed with.
 
 #![no_main]
 

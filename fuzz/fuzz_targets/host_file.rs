@@ -1,4 +1,5 @@
-//! Feeds any text to the reader of host files, as a whole and inside a valid one: it must accept or reject it.
+//! Feeds any text to the reader of host files, as a whole and inside a valid one: it must accept or
+//! reject it.
 
 #![no_main]
 

@@ -1,5 +1,6 @@
-//! Feeds key files to their readers, as public and as private keys: any text, a valid file with changes, and a valid
-//! DER with changes in a valid PEM. Nothing panics, and every key that is read is usable.
+//! Feeds key files to their readers, as public and as private keys: any text, a valid file with
+//! changes, and a valid DER with changes in a valid PEM. Nothing panics, and every key that is read
+//! is usable.
 
 #![no_main]
 

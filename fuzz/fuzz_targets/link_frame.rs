@@ -1,5 +1,5 @@
-//! Feeds any bytes, and any CBOR in a valid frame, to the frame reader as a peer would, before and after Hello:
-//! nothing panics or exceeds the limits.
+//! Feeds any bytes, and any CBOR in a valid frame, to the frame reader as a peer would, before and
+//! after Hello: nothing panics or exceeds the limits.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Feeds any text to the readers of Node's status files and host files, and of Deno's list of tests: they must accept or
-//! reject it, and accepted rules must be usable.
+//! Feeds any text to the readers of Node's status files and host files, and of Deno's list of
+//! tests: they must accept or reject it, and accepted rules must be usable.
 
 #![no_main]
 
@@ -19,7 +19,7 @@ fuzz_target!(|bytes: &[u8]| {
             for active in NodeStatus::active(&[file], &[("arch", "x64")]).unwrap_or_default() {
                 let pattern = &active.rule.pattern;
                 let name = "test-fs-read";
-                assert!(!pattern.matches_name(name) || name.starts_with(pattern.start_of_name()));
+                assert!(!pattern.matches_name(name) || name.starts_with(pattern.name_prefix()));
             }
         }
         Err(problem) => assert!(problem.line >= 1 && problem.column >= 1),

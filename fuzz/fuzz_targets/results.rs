@@ -1,5 +1,5 @@
-//! Feeds any bytes to the readers of result files, this runner's and V8's: they must accept or reject them, and
-//! accepted results must not differ from themselves.
+//! Feeds any bytes to the readers of result files, this runner's and V8's: they must accept or
+//! reject them, and accepted results must not differ from themselves.
 
 #![no_main]
 

@@ -1,5 +1,6 @@
-//! Feeds trust statements to their reader: raw bytes, a valid statement with changes, the same signed again by its
-//! issuer, and any content in a valid form. Nothing panics, and whatever opens was signed by its issuer.
+//! Feeds trust statements to their reader: raw bytes, a valid statement with changes, the same
+//! signed again by its issuer, and any content in a valid form. Nothing panics, and whatever opens
+//! was signed by its issuer.
 
 #![no_main]
 

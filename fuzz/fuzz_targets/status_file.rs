@@ -1,6 +1,7 @@
-//! Feeds any bytes to the reader of status files, as those of a modern tree, of one newer than the known versions, of
-//! a classic one and of one from 2012: it must accept or reject them without a panic and in bounded stack. Whatever
-//! is valid in a known tree is valid in a newer one, with the same meaning.
+//! Feeds any bytes to the reader of status files, as those of a modern tree, of one newer than the
+//! known versions, of a classic one and of one from 2012: it must accept or reject them without a
+//! panic and in bounded stack. Whatever is valid in a known tree is valid in a newer one, with the
+//! same meaning.
 
 #![no_main]
 
@@ -66,7 +67,8 @@ fn check(read: Result<StatusFile, Diagnostic>) {
                 let _ = file.why(test, Some(0), Outcomes::SKIP);
                 let found =
                     (0..2).fold(file.outcomes(test), |all, v| all | file.outcomes_of_variant(test, v));
-                // A rule that was not understood may or may not apply, so it is not found like a rule that does.
+                // A rule that was not understood may or may not apply, so it is not found like a
+                // rule that does.
                 let may = !file.not_understood.is_empty();
                 assert!(may || !found.is_empty() || rule.outcomes.is_empty());
             }

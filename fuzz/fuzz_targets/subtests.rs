@@ -1,5 +1,6 @@
-//! Feeds any output to the judges of subtests. They do not panic, and give a reason for each failure. Whatever a test prints
-//! before a failing subtest, the file fails, unless the test has guessed the mark.
+//! Feeds any output to the judges of subtests. They do not panic, and give a reason for each
+//! failure. Whatever a test prints before a failing subtest, the file fails, unless the test has
+//! guessed the mark.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Feeds any bytes to the readers of `suite.toml` and of directives: they must accept or reject them, and an error
-//! must name a position in the file.
+//! Feeds any bytes to the readers of `suite.toml` and of directives: they must accept or reject
+//! them, and an error must name a position in the file.
 
 #![no_main]
 

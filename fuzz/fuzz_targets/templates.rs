@@ -1,5 +1,5 @@
-//! Feeds any bytes to the interpreter of test templates: it must run or reject them, within its limits of time and
-//! memory.
+//! Feeds any bytes to the interpreter of test templates: it must run or reject them, within its
+//! limits of time and memory.
 
 #![no_main]
 

@@ -1,5 +1,5 @@
-//! Feeds any text to the parser of `--filter`: it must accept or reject it with a position, and what it prints of an
-//! expression must be read back as the same.
+//! Feeds any text to the parser of `--filter`: it must accept or reject it with a position, and
+//! what it prints of an expression must be read back as the same.
 
 #![no_main]
 

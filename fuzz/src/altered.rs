@@ -1,12 +1,13 @@
-//! Valid inputs with changes, so that a fuzzer without a corpus gets past magic numbers, lengths and signatures.
+//! Valid inputs with changes, so that a fuzzer without a corpus gets past magic numbers, lengths
+//! and signatures.
 
 use ed25519_dalek::{Signer, SigningKey};
 
 /// The maximum size in bytes to which changes may grow an input: more than any reader accepts.
 const MAX_SIZE: usize = 64 << 10;
 
-/// `valid` with the changes listed in `script`, four bytes each: the operation, the position (two bytes, modulo the
-/// length) and the byte to use. An empty script changes nothing.
+/// `valid` with the changes listed in `script`, four bytes each: the operation, the position (two
+/// bytes, modulo the length) and the byte to use. An empty script changes nothing.
 pub fn altered(valid: &[u8], script: &[u8]) -> Vec<u8> {
     let mut bytes = valid.to_vec();
     for [action, high, low, value] in script.as_chunks::<4>().0 {
@@ -28,7 +29,8 @@ pub fn altered(valid: &[u8], script: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The bytes with the last 64 replaced by a signature with `key` over `domain` and all bytes before them.
+/// The bytes with the last 64 replaced by a signature with `key` over `domain` and all bytes before
+/// them.
 pub fn signed_again(mut bytes: Vec<u8>, domain: &[u8], key: &SigningKey) -> Vec<u8> {
     bytes.truncate(bytes.len().saturating_sub(64));
     let signature = key.sign(&[domain, &bytes].concat());

@@ -1,6 +1,6 @@
 //! Formats amounts for users.
 
-/// `980 bytes`, `12.3 kB`, `4.0 MB`, `10.7 GB`.
+/// Formats a size in bytes: `980 bytes`, `12.3 kB`, `4.0 MB`, `10.7 GB`.
 pub fn bytes(count: u64) -> String {
     match count {
         0..1000 => format!("{count} bytes"),

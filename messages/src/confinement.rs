@@ -1,4 +1,5 @@
-//! How well a machine confines the tests of its clients, and the signs in an output that a test ran into that.
+//! How strictly a machine sandboxes its clients' tests, and how to recognise a test that was
+//! blocked by the sandbox.
 
 use std::fmt;
 
@@ -6,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::output::Output;
 
-/// How well tests are confined; a greater value is stricter. docs/design/security.md says what each one promises.
+/// The level of confinement. Greater values are stricter. See docs/design/security.md for each
+/// level's guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Extent {
@@ -19,7 +21,7 @@ pub enum Extent {
 }
 
 impl Extent {
-    /// Returns what tests notice of this extent, or what it lacks. `None` for [`Full`](Self::Full).
+    /// Describes the limitations of this level for users. Returns `None` for [`Full`](Self::Full).
     pub fn caveat(self) -> Option<&'static str> {
         match self {
             Self::Full => None,
@@ -42,11 +44,11 @@ impl fmt::Display for Extent {
     }
 }
 
-/// What confinement means for a test, for users.
+/// Explains to users how confinement affects a test.
 pub const PEERS_CONFINE: &str =
     "peers confine tests, which cannot reach the network or files outside the tree there";
 
-/// The errors that confinement causes: the name, and the text of glibc or musl in lower case.
+/// Errors that confinement can cause: the errno name, and the glibc or musl message in lower case.
 const ERRORS: [(&str, &str); 5] = [
     ("EACCES", "permission denied"),
     ("EPERM", "operation not permitted"),
@@ -55,7 +57,8 @@ const ERRORS: [(&str, &str); 5] = [
     ("ENETUNREACH", "network unreachable"),
 ];
 
-/// Returns the name of an error that the output mentions and that confinement can cause, such as `EACCES`.
+/// Returns the name of an error that the output mentions and that confinement can cause, such as
+/// `EACCES`.
 pub fn denial(output: &Output) -> Option<&'static str> {
     mentioned(&output.stderr.bytes).or_else(|| mentioned(&output.stdout.bytes))
 }

@@ -1,4 +1,4 @@
-//! The UDP datagrams by which peers find each other, signed.
+//! The signed UDP datagrams that peers use to discover each other.
 //!
 //! ```text
 //! magic "FLTD" | version 1 | kind 1 | issuer's public key 32 | boot 8 | sequence 8 | interval 2
@@ -6,22 +6,24 @@
 //!   | statement serial 8 | pairing 1, name 63 | Ed25519 signature 64
 //! ```
 //!
-//! All numbers are big-endian. The signature covers a prefix used for datagrams of this version only, followed by all
-//! bytes before the signature.
-//! All datagrams have the same size, so a Reply is never larger than the datagram that triggered it. A
-//! datagram may cause a dial, but never grants anything.
+//! All numbers are big-endian. The signature covers a version-specific prefix, followed by all
+//! bytes before the signature. All datagrams have the same size, so a Reply is never larger than
+//! the datagram that triggered it. A datagram may trigger a connection attempt, but never grants
+//! any access.
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::pairing::{Label, MachineName, NAME_SIZE};
 
-/// The size of a datagram in bytes; with headers still far below any MTU.
+/// The size of a datagram in bytes. Even with IP and UDP headers, it is far below any MTU.
 pub const DATAGRAM_SIZE: usize = BODY_SIZE + SIGNATURE_SIZE;
-/// The upper limit in bytes for every version of a datagram: it must pass every network unfragmented.
+/// The size limit for any version of the datagram, in bytes, chosen to avoid fragmentation on any
+/// network.
 pub const MAX_DATAGRAM_BYTES: usize = 1200;
 
-/// The lowest and the highest interval between announcements, in seconds, that a datagram may state.
+/// The lowest and the highest interval between announcements, in seconds, that a datagram may
+/// state.
 pub const INTERVAL_LIMITS: (u16, u16) = (5, 300);
 
 const MAGIC: [u8; 4] = *b"FLTD";
@@ -31,7 +33,8 @@ const SIGNATURE_SIZE: usize = 64;
 const VERSION: u8 = 1;
 /// The size of everything before the signature, in bytes.
 const BODY_SIZE: usize = KEY_AT + KEY_SIZE + 8 + 8 + 2 + 2 * 6 + 8 + 1 + NAME_SIZE;
-/// Domain separation: prevents a datagram's signature from being valid for anything else signed by the same key.
+/// Domain separation: prevents a datagram's signature from being valid for anything else signed by
+/// the same key.
 const DOMAIN: &[u8] = b"flotilla datagram v1\0";
 
 /// The purpose of a datagram.
@@ -45,30 +48,30 @@ pub enum DatagramKind {
     Goodbye,
 }
 
-/// What a datagram states about its sender.
+/// The sender's details in a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Presence {
-    /// Increases at every start of the sender: the time of the start in milliseconds since the epoch, or the previous
-    /// value plus one if the clock went back.
+    /// Increases each time the sender starts. It is the start time in milliseconds since the epoch,
+    /// or the previous value plus one if the clock went backwards.
     pub boot: u64,
     /// Increases with every datagram of one boot.
     pub sequence: u64,
-    /// The next Announce comes within this many seconds; see [`INTERVAL_LIMITS`].
+    /// The maximum number of seconds until the next Announce; see [`INTERVAL_LIMITS`].
     pub interval: u16,
     /// The oldest and the newest protocol version that the sender supports.
     pub protocol: (u16, u16),
-    /// The TCP port of the sender's Work port.
+    /// The TCP port number for the sender's Work protocol.
     pub work_port: u16,
-    /// The TCP port of the sender's Status port.
+    /// The TCP port number for the sender's Status protocol.
     pub status_port: u16,
-    /// A UDP port that the sender shares with no other process: unicast to the port shared by the peers of one machine
-    /// reaches only one of them.
+    /// A UDP port that only the sender listens on. Peers on one machine share the discovery port,
+    /// and a unicast to that port reaches only one of them.
     pub unicast_port: u16,
     /// Number of tests the sender runs at a time.
     pub jobs: u16,
     /// The serial of the sender's newest trust statement; 0 if it has never issued one.
     pub serial: u64,
-    /// The sender's label.
+    /// The sender's name, and whether it is available for pairing.
     pub label: Label,
 }
 
@@ -81,17 +84,17 @@ pub struct Datagram {
     pub fingerprint: Fingerprint,
     /// The datagram's purpose.
     pub kind: DatagramKind,
-    /// What it states about its sender.
+    /// The sender's details.
     pub presence: Presence,
 }
 
-/// Why bytes are not a datagram. Such bytes are counted and dropped, never answered.
+/// An error parsing a datagram. Invalid datagrams are counted and dropped, never answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DatagramError {
     /// From another program, or noise.
     #[error("not a datagram of this program")]
     Foreign,
-    /// Of another version.
+    /// An unsupported version.
     #[error("a datagram of version {0}; this program reads version {VERSION}")]
     Version(u8),
     /// Truncated, or with trailing bytes.
@@ -103,13 +106,13 @@ pub enum DatagramError {
     /// The issuer's key is invalid, or a weak one that anybody can sign for.
     #[error("a datagram of {0}")]
     Key(#[from] KeyError),
-    /// Altered in transit, or not signed by the key it names.
+    /// Altered in transit, or not signed by the issuer's key.
     #[error("a datagram with a wrong signature")]
     Signature,
 }
 
 impl Presence {
-    /// The signed datagram with this content.
+    /// Encodes and signs a datagram with this content.
     pub fn sign(&self, kind: DatagramKind, key: &SigningKey) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(DATAGRAM_SIZE);
         bytes.extend(MAGIC);
@@ -139,10 +142,10 @@ impl Presence {
 }
 
 impl Datagram {
-    /// Reads a datagram and checks all of it, the signature last. Does not allocate.
+    /// Parses and validates a datagram, verifying the signature last. Does not allocate.
     ///
     /// # Errors
-    /// [`DatagramError`] for anything but the exact bytes signed by the key it names.
+    /// [`DatagramError`] unless these are exactly the bytes that the issuer signed.
     pub fn open(bytes: &[u8]) -> Result<Self, DatagramError> {
         match bytes.strip_prefix(&MAGIC) {
             Some([_, ..]) if bytes.len() > MAX_DATAGRAM_BYTES => {
@@ -186,9 +189,10 @@ impl Datagram {
         })
     }
 
-    /// Whether these bytes name `key` as their issuer, and this boot. Cheap, since no signature is verified: used to
-    /// drop this daemon's own datagrams, which every multicast group delivers back.
-    pub fn names(bytes: &[u8], key: &VerifyingKey, boot: u64) -> bool {
+    /// Whether these bytes claim to be from `key` and `boot`. This is cheap because it does not
+    /// verify the signature. The daemon uses it to drop its own datagrams, which multicast loops
+    /// back.
+    pub fn claims_issuer(bytes: &[u8], key: &VerifyingKey, boot: u64) -> bool {
         let after_key = bytes
             .get(KEY_AT..)
             .and_then(|rest| rest.strip_prefix(key.as_bytes()));
@@ -241,7 +245,8 @@ fn signed_message(body: &[u8]) -> [u8; DOMAIN.len() + BODY_SIZE] {
     message
 }
 
-/// Reads fixed-size fields from fixed-size bytes, so the layout never reaches past the end.
+/// Reads fixed-size fields from a buffer of exactly [`DATAGRAM_SIZE`] bytes, so a short datagram
+/// cannot cause an out-of-bounds read.
 struct FieldReader {
     bytes: [u8; DATAGRAM_SIZE],
     at: usize,
@@ -332,17 +337,17 @@ mod tests {
                 datagram.fingerprint,
                 Fingerprint::from_key(&key(1).verifying_key())
             );
-            assert!(Datagram::names(
+            assert!(Datagram::claims_issuer(
                 &bytes,
                 &key(1).verifying_key(),
                 presence.boot
             ));
-            assert!(!Datagram::names(
+            assert!(!Datagram::claims_issuer(
                 &bytes,
                 &key(1).verifying_key(),
                 presence.boot ^ 1
             ));
-            assert!(!Datagram::names(
+            assert!(!Datagram::claims_issuer(
                 &bytes,
                 &key(2).verifying_key(),
                 presence.boot

@@ -1,5 +1,5 @@
-//! What was found out about an unexpected failure after it was judged: the source around its line,
-//! the stacks of a crash or a hang, and what the test does on an earlier build of the engine.
+//! Extra information collected after an unexpected failure: the surrounding source, the stack
+//! traces of a crash or hang, and the test's result on an earlier build of the engine.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,28 +8,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::untrusted::untrusted_lines;
 
-/// The most characters in the text of [`Stacks`].
+/// The maximum length of [`Stacks`] text, in characters.
 pub const MAX_STACKS: usize = 32_000;
-/// The most characters in the text of a [`SourceExcerpt`].
+/// The maximum length of a [`SourceExcerpt`], in characters.
 pub const MAX_EXCERPT: usize = 2_000;
 
 /// The findings about one attempt. Only [`Comparison::Tolerated`] can change a verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
-    /// The lines around the place that the reason names.
+    /// The source around the failure location.
     pub source: Option<SourceExcerpt>,
     /// Where the test crashed or hung.
     pub stacks: Option<Stacks>,
-    /// How the test does on the [`Baseline`].
+    /// The test's result on the [`Baseline`].
     pub baseline: Option<Comparison>,
-    /// Why the results of a warm engine are doubtful, such as a crash at its end: a line, and then the details. This attempt
-    /// only brings the news.
+    /// Why a warm engine's results are suspect, such as a crash on exit: a summary line, followed
+    /// by details. This concerns the engine; the attempt merely carries the message.
     pub warm_doubt: Option<String>,
 }
 
 impl Diagnosis {
-    /// Makes a peer's diagnosis safe to show. A peer has no baseline, so it cannot excuse a failure.
-    pub fn distrust(&mut self) {
+    /// Sanitises a diagnosis from a peer. Peers have no baseline, so they cannot mark a failure as
+    /// tolerated.
+    pub fn sanitize_from_peer(&mut self) {
         self.baseline = None;
         if let Some(source) = &mut self.source {
             source.text = untrusted_lines(&source.text, MAX_EXCERPT);
@@ -42,7 +43,7 @@ impl Diagnosis {
         }
     }
 
-    /// Returns the number of bytes in its texts.
+    /// Returns the total size of the strings, in bytes.
     pub fn size(&self) -> usize {
         let source = self.source.as_ref().map_or(0, |source| source.text.len());
         let stacks = self.stacks.as_ref().map_or(0, |stacks| stacks.text.len());
@@ -62,50 +63,56 @@ pub struct SourceExcerpt {
 /// Where a test crashed or hung.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stacks {
-    /// Lines for people: the processes of a hang, the frames, and why there are no more.
+    /// Human-readable text: the processes involved in a hang, the frames, and why any are missing.
     pub text: String,
-    /// Whether a debugger has supplied frames. If not, reports say how to start one by hand.
+    /// Whether a debugger supplied frames. If not, reports explain how to run one manually.
     pub has_frames: bool,
 }
 
 impl Stacks {
-    /// The most time that one failure may spend in a debugger.
+    /// The maximum time to spend in a debugger per failure.
     pub const MAX_TIME: Duration = Duration::from_secs(20);
 }
 
-/// An earlier build of the engine, on which failed tests run too (`--baseline`).
+/// An earlier build of the engine, on which failed tests are also run (`--baseline`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Baseline {
-    /// The absolute path of a directory with programs of the same names as those of the tests.
+    /// The absolute path of a directory containing programs with the same names as those that the
+    /// tests use.
     pub dir: String,
-    /// The file name of the run's engine and that of its counterpart, if the user named a file.
+    /// The file names of the run's engine and its baseline counterpart, if the user specified a
+    /// file.
     pub engine: Option<(String, String)>,
-    /// Whether failures that the baseline has too count as expected (`--baseline-ok`).
+    /// Whether failures that also occur on the baseline are tolerated (`--baseline-ok`).
     pub tolerates_failures: bool,
 }
 
 impl Baseline {
-    /// The most tests that pass with the run's engine on which a baseline is tried before it may excuse failures. One
-    /// that can run no test would otherwise excuse each test that fails without a word.
+    /// The maximum number of passing tests used to check a baseline before its failures are
+    /// tolerated. Without this check, a baseline that cannot run anything would make every silent
+    /// failure look pre-existing.
     pub const MAX_CHECKS: u32 = 5;
 }
 
-/// How a failed test does on the [`Baseline`].
+/// The result of running a failed test on the [`Baseline`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Comparison {
-    /// The test passes there, or fails in another way: a failure may have become a crash.
+    /// The test passes on the baseline, or fails differently: for example, a failure became a
+    /// crash.
     New,
-    /// The test fails in the same way there.
+    /// The test fails the same way on the baseline.
     AlreadyFailing,
-    /// The test fails in the same way there, which therefore counts as expected.
+    /// The test fails the same way on the baseline, and is therefore treated as expected.
     Tolerated,
-    /// The test passes there, but it also passed here when it ran again.
+    /// The test passes on the baseline, but also passed when it was rerun on the current engine.
     Flaky,
-    /// The baseline's program is missing, does not start, or is the test's own.
+    /// The baseline's program is missing, fails to start, or is the same as the test's.
     NotStarted,
-    /// The test fails there too, but whether in the same way [cannot be told](crate::Likeness::Unknown).
+    /// The test also fails on the baseline, but it is [unknown](crate::Likeness::Unknown) whether
+    /// in the same way.
     Unknown,
-    /// The test fails in the same way there, but the baseline was refused, or the run was stopped before it was accepted.
+    /// The test fails the same way on the baseline, but the baseline was rejected, or the run
+    /// stopped before it was accepted.
     Unaccepted,
 }
 
@@ -120,7 +127,7 @@ impl Comparison {
         Self::Unaccepted,
     ];
 
-    /// Returns the word of the event log and of JUnit.
+    /// Returns the identifier used in the event log and in JUnit.
     pub fn word(self) -> &'static str {
         match self {
             Self::New => "new",
@@ -133,13 +140,13 @@ impl Comparison {
         }
     }
 
-    /// Returns the comparison that has this [word](Self::word).
+    /// The inverse of [`word`](Self::word).
     pub fn from_word(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|one| one.word() == word)
     }
 }
 
-/// Reads well after a number of tests, and in brackets after a reason.
+/// Worded to follow a number of tests, or to appear in brackets after a reason.
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -149,7 +156,7 @@ impl fmt::Display for Comparison {
             Self::NotStarted => {
                 "not compared, as the baseline's program is the same or does not start"
             }
-            Self::Unknown => "not compared, as too little is known of the two failures",
+            Self::Unknown => "not compared, as too little is known about the two failures",
             Self::Unaccepted => "not compared, as the baseline has passed no test",
         })
     }

@@ -1,4 +1,5 @@
-//! The events of a run, and the trait [`Reporter`] of those who show or record them. Every reporter gets the same events.
+//! The events of a run, and the [`Reporter`] trait for displaying or recording them. Every reporter
+//! receives the same events.
 
 use std::fmt;
 use std::fmt::Debug;
@@ -17,8 +18,8 @@ use crate::reason::Reason;
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
 use crate::subtests::Subtests;
 
-/// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the
-/// conclusion; reporters only show them.
+/// An event of a run, with its time and the counts so far. The aggregator alone computes times,
+/// counts and the conclusion; reporters only show them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
     /// The wall-clock time. It can jump, because the clock may be set during the run.
@@ -47,25 +48,25 @@ pub enum EventKind {
     Started {
         /// The test.
         test: CaseId,
-        /// The test's names.
+        /// The test's name.
         name: TestName,
         /// Where it runs.
         place: Place,
-        /// The test's time limit, counted from its start.
+        /// The test's timeout, measured from its start.
         timeout: Duration,
     },
-    /// A running test has taken a third of its deadline. At most one event for each attempt.
+    /// A running test has used a third of its timeout. Emitted at most once per attempt.
     Slow(Box<RunningTest>),
-    /// A test has its verdict. Each test that was started or found to be unrunnable gets exactly one, except tests that
-    /// were killed because the run stops: these count as not run.
+    /// A test has its verdict. Emitted exactly once for each test that was started or found to be
+    /// unrunnable, except tests killed because the run is stopping, which are counted as not run.
     Finished(Box<TestReport>),
-    /// An attempt had an unexpected outcome, and the test will be rerun. This is not a verdict yet; the report is about
-    /// the attempt.
+    /// An attempt had an unexpected outcome, and the test will be rerun. This is not a verdict yet;
+    /// the report is about the attempt.
     Rerun(Box<TestReport>),
-    /// The run ends early for this reason. No further tests are started.
+    /// The run is stopping early. No more tests are started.
     Stopping(StopReason),
-    /// Inputs are being sent to a peer that is not ready yet. At most one event per second and peer; in the last one of
-    /// a peer, `sent` equals `total`.
+    /// Inputs are being sent to a peer that is not ready yet. Emitted at most once per second per
+    /// peer. In the last event for a peer, `sent` equals `total`.
     Sending {
         /// The peer's name, as in [`Place::Peer`].
         peer: String,
@@ -74,67 +75,71 @@ pub enum EventKind {
         /// Size of the files that the peer has requested so far, in bytes.
         total: u64,
     },
-    /// The user asked to see something. Only for displays.
+    /// The user requested information. Only relevant to displays.
     Asked(Asked),
-    /// The run is about to be paused by Ctrl-Z. Displays that are drawn repeatedly disappear until the next tick.
+    /// The run is about to be suspended by Ctrl-Z. Live displays should hide themselves until the
+    /// next tick.
     Pausing,
     /// A message for the user that is not about a verdict.
     Notice(String),
-    /// A test was given to an executor. One event for each lease.
+    /// A test was assigned to an executor. Emitted once per lease.
     Placed(Box<Placement>),
-    /// A peer's part in the run changed. If the user should know at once, there is a [`Notice`](Self::Notice) as well.
-    Peer(PeerNews),
+    /// A peer's role in the run changed. If the user needs to know immediately, a
+    /// [`Notice`](Self::Notice) is also emitted.
+    Peer(PeerUpdate),
     /// The run has ended. Always the last event.
     RunFinished(Box<RunEnd>),
 }
 
-/// A change of a peer's part in the run.
+/// A change in a peer's role in the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerNews {
+pub struct PeerUpdate {
     /// The peer's name, as in [`Place::Peer`].
     pub peer: String,
-    /// The peer's part from now on.
-    pub part: PeerPart,
+    /// The peer's new role.
+    pub part: PeerRole,
 }
 
-/// A peer's part in the run.
+/// A peer's role in the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PeerPart {
-    /// The peer was asked to join.
+pub enum PeerRole {
+    /// The peer was invited to join.
     Asked,
     /// The peer runs tests from now on.
     Joined {
         /// Size of the packs that it was sent before it joined, in bytes.
         sent: u64,
     },
-    /// The peer runs no tests for now, and the summary does not mention that: it is a stranger, off, busy or not needed.
+    /// The peer is not running tests for now, because it is untrusted, offline, busy or not needed.
+    /// This is not mentioned in the summary.
     Idle {
-        /// The reason; reads well after "NAME was not used: ".
+        /// The reason, worded to follow "NAME was not used: ".
         reason: String,
     },
-    /// The peer runs no tests, or no further tests.
+    /// The peer will not run any more tests.
     Out {
-        /// The reason; reads well after "NAME was not used: ".
+        /// The reason, worded to follow "NAME was not used: ".
         reason: String,
     },
 }
 
-/// The parts of the time between a test's lease and its verdict, besides the run time of its process
-/// ([`TestReport::duration`]). If a peer ran the test, the three add up to the whole time. On this machine, the time
-/// for judging and reporting is in none of them.
+/// The overhead between a test's lease and its verdict, excluding the run time of its process
+/// ([`TestReport::duration`]). If a peer ran the test, the three add up to the total. For local
+/// tests, the time for judging and reporting is not included in any of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
-    /// The time at the executor before the process started. On a peer it begins when the lease arrives there; the peer
-    /// measures it, and it is cut to what is possible. Zero if no process was started.
+    /// The time spent at the executor before the process started, or zero if it never did. A peer
+    /// measures this from the arrival of the lease, and the value is clamped to what is possible.
     pub queued: Duration,
-    /// The remaining time if a peer ran the test: transfer in both directions, waiting for a batch to fill, judging.
-    /// Zero for tests that ran on this machine.
+    /// The remaining time if a peer ran the test: transfer in both directions, waiting for a batch
+    /// to fill, judging. Zero for tests that ran on this machine.
     pub transfer: Duration,
 }
 
 impl Times {
-    /// The times of a test whose result came from a peer `total` after the lease. The peer reports that the test was
-    /// queued for `queued` and that its process took `run`; if these exceed `total`, `queued` is cut.
+    /// Computes the times for a result that arrived from a peer `total` after the lease. `queued`
+    /// and `run` are the durations that the peer reported. If their sum exceeds `total`, `queued`
+    /// is reduced.
     pub fn remote(total: Duration, queued: Duration, run: Duration) -> Self {
         let queued = queued.min(total.saturating_sub(run));
         Self {
@@ -149,7 +154,7 @@ impl Times {
 pub struct TestReport {
     /// The test.
     pub test: CaseId,
-    /// The test's names.
+    /// The test's name.
     pub name: TestName,
     /// The test's stable identity, which is the same in every run.
     pub id: String,
@@ -157,18 +162,18 @@ pub struct TestReport {
     pub outcome: Outcome,
     /// Whether the outcome was expected.
     pub as_expected: bool,
-    /// Whether the test was [flaky](Self::flaky), and that makes its run fail. The aggregator decides this, so that no
-    /// reporter has to know the policy.
+    /// Whether the test was [flaky](Self::flaky), and that makes its run fail. The aggregator
+    /// decides this, so that no reporter has to know the policy.
     pub fails_as_flaky: bool,
     /// The judge's explanation, or the reason why the test could not run.
     pub why: Option<String>,
-    /// The unified diff between the expected file and the output, if the test has such a file and the outcome is
-    /// unexpected.
+    /// The unified diff between the expected file and the output, if the test has such a file and
+    /// the outcome is unexpected.
     pub difference: Option<String>,
-    /// The test case; `None` if it could not be made.
+    /// The test case, or `None` if it could not be built.
     pub case: Option<TestCase>,
-    /// The output of the process; `None` if none was started. Without its text if the outcome was expected, unless the
-    /// run keeps such texts or the test is flaky.
+    /// The output of the process, or `None` if none was started. The streams are dropped if the
+    /// outcome was expected, unless the run keeps passing output or the test is flaky.
     pub output: Option<Output>,
     /// Where it ran.
     pub place: Place,
@@ -176,13 +181,13 @@ pub struct TestReport {
     pub attempt: u32,
     /// The time that it took in addition to the run time of its process.
     pub times: Times,
-    /// A peer's attempt that failed or was skipped, if the confirmation on this machine did neither. It does not count,
-    /// but may show a real fault of the engine.
+    /// A peer's attempt that failed or was skipped, if the local confirmation did neither. It does
+    /// not affect the verdict, but may reveal a real bug in the engine.
     pub refuted: Option<Box<TestReport>>,
-    /// The files of this attempt that changed under the run.
+    /// The input files of this attempt that changed during the run.
     pub changed: ChangedInputs,
-    /// The earlier attempts that count, in order. All had unexpected outcomes, and their own `earlier` is empty.
-    /// Results of peers that this machine had to confirm are not included.
+    /// The earlier attempts that count towards the verdict, in order. All had unexpected outcomes,
+    /// and their `earlier` is empty. Peer results that needed local confirmation are not included.
     pub earlier: Vec<TestReport>,
 }
 
@@ -202,17 +207,17 @@ impl TestReport {
         }
     }
 
-    /// The [explanation](Self::why), with its place apart.
+    /// The [explanation](Self::why), split into location and message.
     pub fn reason(&self) -> Option<Reason> {
         self.why.as_deref().map(Reason::parse)
     }
 
-    /// The results below the test, if its suite has any.
+    /// The subtest results, if the suite supports subtests.
     pub fn subtests(&self) -> Option<&Subtests> {
         self.output.as_ref()?.subtests.as_deref()
     }
 
-    /// How the test does on the baseline, if it ran there.
+    /// The test's result on the baseline, if it ran there.
     pub fn comparison(&self) -> Option<Comparison> {
         self.output.as_ref()?.comparison()
     }
@@ -222,12 +227,12 @@ impl TestReport {
         self.as_expected && !self.earlier.is_empty()
     }
 
-    /// The peer whose attempt was [refuted](Self::refuted).
+    /// The peer whose attempt was [refuted](Self::refuted) by the local confirmation, if any.
     pub fn differs_on(&self) -> Option<&str> {
         self.refuted.as_ref()?.place.peer()
     }
 
-    /// The attempts with unexpected outcomes, in order, with a refuted one.
+    /// The attempts with unexpected outcomes, in order, including any refuted attempt.
     pub fn failed_attempts(&self) -> impl Iterator<Item = &Self> {
         self.refuted
             .as_deref()
@@ -246,7 +251,7 @@ impl TestReport {
         self.output.as_ref().is_some_and(|output| output.cached)
     }
 
-    /// Where the result comes from, if not from a process of its own in this run.
+    /// The source of the result, if the test did not run in a dedicated process in this run.
     pub fn shortcut(&self) -> Option<Shortcut> {
         if self.is_cached() {
             Some(Shortcut::Cached)
@@ -276,19 +281,20 @@ impl TestReport {
         (!left.is_empty()).then(|| left.join(", "))
     }
 
-    /// The [note](ChangedInputs::note) of the last attempt that rests on a changed file.
+    /// The [note](ChangedInputs::note) for the last attempt that depended on a changed file.
     pub fn changed_note(&self) -> Option<String> {
         self.attempts()
             .filter_map(|attempt| attempt.changed.note())
             .last()
     }
 
-    /// All attempts that count, in order; this one is the last.
+    /// All attempts that count towards the verdict, in order, ending with this one.
     pub fn attempts(&self) -> impl Iterator<Item = &Self> {
         self.earlier.iter().chain(std::iter::once(self))
     }
 
-    /// The reason why an unexpected outcome is doubtful, if it is: a rule that was not understood may apply.
+    /// For an unexpected outcome, returns why it might in fact be expected: a rule that the runner
+    /// does not understand may apply.
     pub fn doubt(&self) -> Option<&str> {
         if self.as_expected {
             return None;
@@ -297,7 +303,7 @@ impl TestReport {
     }
 }
 
-/// The source of a result for which the run started no process of its own.
+/// The source of a result that did not come from a dedicated process in this run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Shortcut {
@@ -308,7 +314,7 @@ pub enum Shortcut {
 }
 
 impl Shortcut {
-    /// The word that reports show.
+    /// The label shown in reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Cached => "cached",
@@ -317,7 +323,7 @@ impl Shortcut {
     }
 }
 
-/// The event of giving a test to an executor.
+/// The assignment of a test to an executor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// The test.
@@ -332,7 +338,7 @@ pub struct Placement {
     pub why: Why,
 }
 
-/// The reason for giving a test to an executor. Reads well after "TEST on EXECUTOR: ".
+/// Why a test was assigned to an executor. The message is worded to follow "TEST on EXECUTOR: ".
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Why {
     /// The test was the longest of the waiting tests, and the executor had capacity.
@@ -340,29 +346,30 @@ pub enum Why {
         /// The test's estimated duration, if there is one; coarse, as in the scheduler's table.
         expected: Option<Duration>,
     },
-    /// As [`Next`](Self::Next), but near the end of the run, where each executor gets a share of the remaining tests.
+    /// As [`Next`](Self::Next), but near the end of the run, where each executor gets a share of
+    /// the remaining tests.
     Share {
         /// The test's estimated duration, if there is one.
         expected: Option<Duration>,
     },
     /// The test starts before the others, for this reason.
     Early(Priority),
-    /// The test is HEAVY, and such tests start first since only a few may run at once.
+    /// The test is HEAVY. Such tests start first, because only a few may run concurrently.
     Heavy,
-    /// The test is in a group, of which one test runs at a time, and others wait for it.
+    /// The test is in a group whose tests run one at a time, and others are waiting for it.
     Group,
     /// The test is serial: one such test runs at a time on a machine, so they start early.
     Serial,
-    /// The test was taken from another executor that had not started it and would have started it much later.
+    /// The test was stolen from another executor, which would have started it much later.
     TakenOver {
         /// The other executor.
         from: Place,
     },
-    /// The test is late on another executor: it now runs on both, and the first result counts.
+    /// The test is overdue on another executor. It now runs on both, and the first result wins.
     Late {
         /// The other executor.
         at: Place,
-        /// How long the other executor has had it.
+        /// How long the other executor has held the lease.
         since: Duration,
     },
     /// The test was leased to another executor when that one was lost.
@@ -381,12 +388,12 @@ pub enum Why {
     },
     /// Peers were unable to run it.
     ExecutorError {
-        /// For each of them, its name and what prevented it.
+        /// Each peer's name and error.
         reasons: Vec<String>,
     },
     /// A rerun after an unexpected outcome.
     Rerun,
-    /// A serial test that failed beside other tests runs again without any.
+    /// A serial test that failed while other tests were running is rerun in isolation.
     Alone,
     /// A confirmation on this machine of a peer's unexpected outcome.
     Confirmation {
@@ -396,7 +403,7 @@ pub enum Why {
 }
 
 impl Why {
-    /// The kind of reason as a word of the event log.
+    /// Returns the identifier used in the event log.
     pub fn word(&self) -> &'static str {
         match self {
             Self::Next { .. } => "next",
@@ -471,13 +478,14 @@ impl fmt::Display for Expected {
     }
 }
 
-/// The changed files that an attempt rests on. Paths are for display, and relative to the root if they are below it.
+/// The changed files that an attempt depended on. Paths are for display, and are relative to the
+/// root if they are inside it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangedInputs {
-    /// The files that had other content, or were gone.
+    /// The files that were modified or deleted.
     pub files: Vec<String>,
-    /// The test's source, if a peer ran its scanned content after it had changed. Cases are made on the client, from
-    /// the source as it is then.
+    /// The test's source file, if it changed after the scan and a peer ran the scanned version. The
+    /// case itself is built on the client, from the current source.
     pub source: Option<String>,
 }
 
@@ -485,7 +493,7 @@ impl ChangedInputs {
     /// The maximum number of files in a [note](Self::note).
     const NAMED: usize = 3;
 
-    /// Whether no changed file concerns the attempt.
+    /// Whether the attempt is unaffected by changed files.
     pub fn is_empty(&self) -> bool {
         self.files.is_empty() && self.source.is_none()
     }
@@ -512,14 +520,15 @@ impl ChangedInputs {
     }
 }
 
-/// A consumer of a run's events that shows or records them, such as the progress bar, JSON or JUnit. Called on the main
-/// thread: a slow reporter delays the run.
+/// A consumer of a run's events that shows or records them, such as the progress bar, JSON or
+/// JUnit. Called on the main thread: a slow reporter delays the run.
 pub trait Reporter {
-    /// Handles one event. `RunStarted` comes first, `RunFinished` last: neither an event nor a
-    /// tick follows it. The only exception is the notice that another reporter failed on that very event.
+    /// Handles one event. `RunStarted` is first and `RunFinished` is last, with no events or ticks
+    /// after it. The only exception is a notice that another reporter failed while handling
+    /// `RunFinished`.
     fn event(&mut self, event: &Event);
 
-    /// Returns true if [`Reporter::tick`] should be called. Asked at the start and before each tick.
+    /// Whether [`Reporter::tick`] should be called. Queried at the start and before each tick.
     fn wants_ticks(&self) -> bool {
         false
     }
@@ -537,16 +546,16 @@ pub enum PrintedTo {
     Stderr,
 }
 
-/// Shows what tests print at once (`--no-capture`). The output is captured and judged all the same. Called on the threads that
-/// run the tests.
+/// Displays test output live (`--no-capture`). The output is still captured and judged. Called on
+/// the threads that run the tests.
 pub trait OutputViewer: Debug + Send + Sync {
-    /// The process of this test is about to be started.
+    /// Called just before the test's process is spawned.
     fn starts(&self, test: &TestName);
 
-    /// The process has printed these bytes.
+    /// Called when the process prints these bytes.
     fn prints(&self, to: PrintedTo, bytes: &[u8]);
 
-    /// The process has ended, and its verdict is about to be reported.
+    /// Called after the process exits, just before its verdict is reported.
     fn ends(&self);
 }
 

@@ -1,45 +1,47 @@
-//! How the tests of a run are executed, on whichever machine.
+//! Settings that control how tests are executed, on any machine.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Baseline, SmokeTest};
 
-/// The settings for executing tests that hold for a whole run.
+/// The execution settings that apply to a whole run.
 ///
-/// The settings travel whole: from the command line to the local pool, to the sandbox, and in the work packet to the pools of
-/// peers. A new setting needs a field here, a decision in [`Self::bounded_for_guest`], and the code that obeys it.
+/// This struct is passed as a unit from the command line to the local pool, the sandbox and, in the
+/// work packet, to peers' pools. To add a setting, add a field here, decide how
+/// [`Self::bounded_for_guest`] treats it, and implement it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecSettings {
-    /// The number of bytes kept of each output stream: of a longer one, the first and the last half.
+    /// The maximum number of bytes captured per stream. For a longer stream, half is taken from the
+    /// start and half from the end.
     pub output_cap: usize,
-    /// Whether to keep the output of tests that ended as expected.
+    /// Whether to keep the output of tests with an expected outcome.
     pub keep_passing_output: bool,
     /// Whether to record how much memory tests use ([`Output::memory`](crate::Output::memory)).
     pub memory: bool,
-    /// Whether the run writes the files with which outputs are compared. A missing file then counts as an empty one.
+    /// Whether the run updates expected files. A missing expected file is then treated as empty.
     pub writes_expected: bool,
-    /// The number of HEAVY tests that run at a time on each machine; 0 counts as 1.
+    /// The maximum number of HEAVY tests that run concurrently on each machine. 0 is treated as 1.
     pub max_heavy: u16,
-    /// The trials of engines that may be unable to run any test. On each machine, an engine must pass its trial before
-    /// its verdicts count.
+    /// Smoke tests for engines that might be unable to run any test. On each machine, an engine
+    /// must pass its smoke test before its verdicts are accepted.
     pub smoke_tests: Vec<SmokeTest>,
-    /// The number of crashes and hangs on each machine whose stacks are collected.
+    /// The maximum number of crashes and hangs per machine for which stack traces are collected.
     #[serde(default)]
     pub stacks: u32,
-    /// The earlier build on which unexpected failures run too.
+    /// The earlier build on which unexpected failures are also run.
     pub baseline: Option<Baseline>,
 }
 
 impl ExecSettings {
     /// The default of `output_cap`: 1 MiB.
     pub const DEFAULT_OUTPUT_CAP: usize = 1 << 20;
-    /// The largest `output_cap` that a peer grants, so that both streams fit in one frame.
+    /// The largest `output_cap` that a peer allows, so that both streams fit in one frame.
     const MAX_GUEST_OUTPUT_CAP: usize = 3 << 19;
 
-    /// Returns the settings with which a peer runs the tests of a client that asks for these.
+    /// Returns these settings restricted to what a peer allows a client to request.
     #[must_use]
     pub fn bounded_for_guest(&self) -> Self {
-        // Each field is named, so that a new one does not compile until it is decided whether a client may choose it.
+        // List every field, so that adding one forces a decision on whether clients may set it.
         Self {
             output_cap: self.output_cap.min(Self::MAX_GUEST_OUTPUT_CAP),
             keep_passing_output: self.keep_passing_output,
@@ -49,7 +51,7 @@ impl ExecSettings {
             max_heavy: self.max_heavy,
             smoke_tests: self.smoke_tests.clone(),
             stacks: self.stacks,
-            // The baseline is on the client's machine, where the failures of peers run again.
+            // The baseline is on the client's machine, which reruns peers' failures itself.
             baseline: None,
         }
     }

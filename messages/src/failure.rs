@@ -1,47 +1,55 @@
-//! The identity of a failure: whether a test has failed twice in the same way.
+//! Failure identity: deciding whether a test failed twice in the same way.
 
 use std::fmt;
 
 use crate::outcome::Outcome;
 use crate::output::Exit;
 
-/// What tells one failure of a test from another failure of that test, on the same engine or on another build of it.
+/// The details that distinguish one failure of a test from another, on the same engine or on a
+/// different build.
 ///
-/// `flotilla_judge::identify` makes it. Its texts are masked: they lack what changes from run to run and from build to
-/// build, such as addresses. It has no `==`, because [`compare`](Self::compare) has a third answer.
+/// Created by `flotilla_judge::identify`. Its strings are masked to remove what varies between runs
+/// and builds, such as addresses. It does not implement `PartialEq`, because
+/// [`compare`](Self::compare) can be inconclusive.
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// FAIL, CRASH or TIMEOUT.
     pub outcome: Outcome,
-    /// How the process ended; `None` if none was started.
+    /// The exit status, or `None` if no process was started.
     pub exit: Option<Exit>,
-    /// The reason, as reports show it. It is for people, and is not compared.
+    /// The reason shown in reports. It is informational, and is not compared.
     pub reason: String,
-    /// What the output says of the failure.
+    /// The evidence extracted from the output.
     pub symptoms: Symptoms,
 }
 
-/// What the output of a test says of its failure. The default is that of a silent test.
+/// The evidence of a failure in a test's output. The default represents a test that printed
+/// nothing.
 #[derive(Clone, Debug, Default)]
 pub struct Symptoms {
-    /// The lines of the test's own file that the output names, such as those in the stack of an assertion.
-    pub own_lines: Vec<usize>,
-    /// The whole text of what went wrong, by line: the error that ended the test, each assertion that failed before it,
-    /// and the difference from the expected file.
+    /// The line numbers in the test file that the output mentions, for example in an assertion's
+    /// stack trace.
+    pub test_file_lines: Vec<usize>,
+    /// The full error text, line by line: the fatal error, any assertions that failed before it,
+    /// and the diff from the expected file.
     pub messages: Vec<String>,
-    /// Whether the messages say why the test ended as it did. They then count for more than frames and last lines.
+    /// Whether `messages` explain the failure. If so, they take precedence over frames and last
+    /// lines.
     pub is_explained: bool,
-    /// Whether the process crashed or aborted. Unless that is explained, only frames can show that it did so in the same place.
+    /// Whether the process crashed or aborted. Unless the messages explain the crash, only frames
+    /// can show that two crashes happened in the same place.
     pub is_crash: bool,
-    /// The functions at the top of a crash's stack, with `None` for one without a name; empty if they are not known.
+    /// The top functions of a crash's stack, with `None` for unnamed frames. Empty if unknown.
     pub frames: Vec<Option<String>>,
     /// The last lines of each stream that does not end with an error.
     pub last_lines: Vec<String>,
-    /// Text that may or may not belong to the failure. A difference in it leaves the comparison open.
+    /// Text that may or may not be part of the failure. If it differs, the comparison is
+    /// inconclusive.
     pub hints: Vec<String>,
-    /// The places in native code that a compiled test names. Another line may be the same assertion in an edited file.
+    /// The native source locations that a compiled test mentions. A difference is inconclusive,
+    /// because it may be the same assertion in an edited file.
     pub native_places: Vec<String>,
-    /// Whether a part of the output that may matter was cut.
+    /// Whether potentially relevant output was truncated.
     pub is_partial: bool,
 }
 
@@ -52,7 +60,7 @@ pub enum Likeness {
     Same,
     /// They are known to differ.
     Different,
-    /// It cannot be told, as of two timeouts, or of two crashes by one signal without stacks.
+    /// Inconclusive, as with two timeouts, or two crashes with the same signal and no stack traces.
     Unknown,
 }
 
@@ -62,7 +70,8 @@ impl Failure {
         if self.outcome != other.outcome {
             return Likeness::Different;
         }
-        // The output of a hang ends wherever the time ran out, and its exit is that of being killed.
+        // Timeouts cannot be compared: a hang's output stops at an arbitrary point, and its exit
+        // status only shows that it was killed.
         if self.outcome == Outcome::Timeout {
             return Likeness::Unknown;
         }
@@ -72,13 +81,13 @@ impl Failure {
         self.symptoms.compare(&other.symptoms)
     }
 
-    /// Whether two failures that are not known to differ have printed different things that may matter. If not, there is
-    /// nothing by which they could be told apart.
-    pub fn has_other_hints(&self, other: &Self) -> bool {
-        self.outcome != Outcome::Timeout && self.symptoms.has_other_hints(&other.symptoms)
+    /// For two failures that are not known to differ, whether their output differs in a potentially
+    /// relevant way. If not, they are indistinguishable.
+    pub fn hints_differ(&self, other: &Self) -> bool {
+        self.outcome != Outcome::Timeout && self.symptoms.hints_differ(&other.symptoms)
     }
 
-    /// Whether this is a crash that only a debugger could tell from another one.
+    /// Whether this is a crash that cannot be identified without a debugger.
     pub fn lacks_frames(&self) -> bool {
         let symptoms = &self.symptoms;
         symptoms.is_crash && !symptoms.is_explained && symptoms.frames.is_empty()
@@ -87,18 +96,19 @@ impl Failure {
 
 impl Symptoms {
     fn compare(&self, other: &Self) -> Likeness {
-        if self.own_lines != other.own_lines || self.messages != other.messages {
+        if self.test_file_lines != other.test_file_lines || self.messages != other.messages {
             return Likeness::Different;
         }
-        // Stacks are taken of only some crashes, so their absence on one side is no difference.
+        // Stacks are only collected for some crashes, so a missing one is not a difference.
         let have_frames = !self.frames.is_empty() && !other.frames.is_empty();
-        // Only two names prove a difference: one build may lack the symbols that the other has.
+        // Only two different names prove a difference, because one build may lack symbols.
         let mut pairs = self.frames.iter().zip(&other.frames);
         let frames_differ =
             pairs.any(|pair| matches!(pair, (Some(one), Some(other)) if one != other));
         let last_lines_differ = self.last_lines != other.last_lines;
 
-        // Only the best evidence that both have can prove a difference: messages, then frames, then the last lines.
+        // Only the best evidence that both failures have can prove a difference: messages, then
+        // frames, then the last lines.
         if !(self.is_explained && other.is_explained) {
             if frames_differ || (!have_frames && last_lines_differ) {
                 return Likeness::Different;
@@ -106,19 +116,20 @@ impl Symptoms {
             if !have_frames && (self.is_crash || other.is_crash) {
                 return Likeness::Unknown;
             }
-            // Without a message, the named frames around an unnamed one are those of many different crashes.
+            // With no message and an unnamed frame, the remaining frames could belong to many
+            // different crashes.
             if self.messages.is_empty() && self.frames.contains(&None) {
                 return Likeness::Unknown;
             }
         }
         let is_partial = self.is_partial || other.is_partial;
-        if is_partial || self.has_other_hints(other) || self.native_places != other.native_places {
+        if is_partial || self.hints_differ(other) || self.native_places != other.native_places {
             return Likeness::Unknown;
         }
         Likeness::Same
     }
 
-    fn has_other_hints(&self, other: &Self) -> bool {
+    fn hints_differ(&self, other: &Self) -> bool {
         let have_frames = !self.frames.is_empty() && !other.frames.is_empty();
         (have_frames && self.frames != other.frames)
             || self.last_lines != other.last_lines

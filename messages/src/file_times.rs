@@ -1,32 +1,39 @@
-//! When the times of a file prove that its content is still what was read in an earlier run.
+//! Decides when a file's timestamps prove that its content is unchanged since an earlier run.
 //!
-//! A cache that believes them wrongly makes a test pass on content that is gone. So they count only where that is known to
-//! work, and everywhere else files are read again.
+//! A cache that wrongly trusts timestamps can report a pass for stale content. They are therefore
+//! only trusted where they are known to be reliable; elsewhere, files are reread.
 
-/// The file systems that set the change time at each change, by this machine's clock: ext4, XFS, Btrfs, F2FS and
-/// bcachefs, as `statfs` names them.
+/// The `statfs` magic numbers of file systems that update the change time on every change, using
+/// the local clock: ext4, XFS, Btrfs, F2FS and bcachefs.
 ///
-/// Others are left out for a reason. Images such as squashfs have fixed times; tmpfs and ZFS miss writes through `mmap`;
-/// the times of NFS and Lustre come from the clock of a server; overlayfs and FUSE may stand on any of these.
-const KEEPING_TIMES: [u32; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0xca45_1a4e];
+/// Others are deliberately excluded. Images such as squashfs have fixed times; tmpfs and ZFS miss
+/// writes through `mmap`; NFS and Lustre use the server's clock; overlayfs and FUSE may be backed
+/// by any of these.
+const RELIABLE_FILE_SYSTEMS: [u32; 5] =
+    [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0xca45_1a4e];
 
 /// One second, in nanoseconds.
 const SECOND: i64 = 1_000_000_000;
 
-/// The minimum age of a change. File times have steps, so a file that was just changed could change again and keep them
-/// (git calls such files racily clean).
-const SETTLED: i64 = 2 * SECOND;
+/// How old a file's last change must be for its timestamp to be trusted. Timestamps have limited
+/// granularity, so a file that just changed could change again without a new timestamp (git calls
+/// such files racily clean).
+const MIN_CHANGE_AGE: i64 = 2 * SECOND;
 
 /// Whether a file was last changed well before `now`. Both times are in nanoseconds since 1970.
 pub fn is_settled(changed: i64, now: i64) -> bool {
-    changed < now.saturating_sub(SETTLED)
+    changed < now.saturating_sub(MIN_CHANGE_AGE)
 }
 
-/// Whether any change of a file after `now` will give it another change time than `changed`. Both are in nanoseconds since
-/// 1970. `file_system` is the `f_type` of `statfs`, and `now` must be from before the file was read.
+/// Whether any change to a file after `now` is guaranteed to give it a change time other than
+/// `changed`. Both are in nanoseconds since 1970. `file_system` is the `f_type` from `statfs`, and
+/// `now` must be taken before the file is read.
 pub fn are_reliable(file_system: u32, changed: i64, now: i64) -> bool {
-    // Whole seconds come from a coarse clock, or from a tool that has made an image of a file system.
-    KEEPING_TIMES.contains(&file_system) && changed % SECOND != 0 && is_settled(changed, now)
+    // Distrust a whole number of seconds, which suggests a coarse clock or a tool that built a file
+    // system image.
+    RELIABLE_FILE_SYSTEMS.contains(&file_system)
+        && changed % SECOND != 0
+        && is_settled(changed, now)
 }
 
 #[cfg(test)]

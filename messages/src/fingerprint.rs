@@ -1,7 +1,8 @@
-//! Public keys: their only binary form, the fingerprint that people compare, and fingerprint prefixes.
+//! Public keys: their binary encoding, the fingerprints that users compare, and fingerprint
+//! prefixes.
 //!
-//! The binary form is the 44 bytes of an Ed25519 SubjectPublicKeyInfo (RFC 8410). The fingerprint is the SHA-256 of
-//! these bytes, so `openssl pkey -pubin -outform DER | sha256sum` prints it too.
+//! The binary form is the 44 bytes of an Ed25519 SubjectPublicKeyInfo (RFC 8410). The fingerprint
+//! is the SHA-256 of these bytes, so `openssl pkey -pubin -outform DER | sha256sum` prints it too.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,20 +14,21 @@ use sha2::{Digest, Sha256};
 /// The size of an Ed25519 SubjectPublicKeyInfo in DER, in bytes.
 pub const SPKI_SIZE: usize = 44;
 
-/// The bytes before the key: SEQUENCE { SEQUENCE { OID 1.3.101.112 }, BIT STRING of 256 bits (RFC 8410, section 4).
+/// The bytes before the key: SEQUENCE { SEQUENCE { OID 1.3.101.112 }, BIT STRING of 256 bits (RFC
+/// 8410, section 4).
 const SPKI_HEAD: [u8; SPKI_SIZE - 32] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
 
-/// Hexadecimal digits of a complete fingerprint.
+/// The number of hexadecimal digits in a complete fingerprint.
 const DIGITS: usize = 64;
 
-/// The fewest digits accepted as a prefix where no trust is granted. Two keys with the same prefix of this length are
-/// a rare accident, but can be made on purpose within seconds.
+/// The minimum prefix length for commands that do not grant trust. Collisions at this length are
+/// rare by accident, but can be generated in seconds.
 pub const MIN_DIGITS: usize = 6;
 
-/// The fewest digits accepted as a prefix where trust is granted: finding another key that matches 64 given bits is
-/// infeasible.
+/// The minimum prefix length for commands that grant trust. Finding another key that matches 64
+/// given bits is infeasible.
 pub const MIN_DIGITS_TO_APPROVE: usize = 16;
 
 /// A public key's identity: the SHA-256 of its SubjectPublicKeyInfo.
@@ -34,7 +36,7 @@ pub const MIN_DIGITS_TO_APPROVE: usize = 16;
 #[serde(transparent)]
 pub struct Fingerprint(#[serde(with = "serde_bytes")] pub [u8; 32]);
 
-/// Why a text does not identify a key.
+/// An error parsing or resolving a fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FingerprintError {
     /// Wrong length or characters.
@@ -43,18 +45,18 @@ pub enum FingerprintError {
     /// Too short for a prefix.
     #[error("'{prefix}' is too short: give at least {fewest} digits of the fingerprint")]
     TooShort {
-        /// The text given.
+        /// The given prefix.
         prefix: String,
-        /// The fewest digits accepted here.
+        /// The minimum number of digits.
         fewest: usize,
     },
-    /// No known fingerprint begins with it.
+    /// No known fingerprint begins with this prefix.
     #[error("no known fingerprint begins with '{0}'")]
     Unknown(String),
-    /// Several known fingerprints begin with it.
+    /// Several known fingerprints begin with the prefix.
     #[error("'{prefix}' is ambiguous: {first} and {second} begin with it")]
     Ambiguous {
-        /// The text given.
+        /// The given prefix.
         prefix: String,
         /// The first match.
         first: Fingerprint,
@@ -63,7 +65,7 @@ pub enum FingerprintError {
     },
 }
 
-/// Why bytes are not a usable public key.
+/// An invalid public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// Not an Ed25519 SubjectPublicKeyInfo.
@@ -80,12 +82,13 @@ impl Fingerprint {
         Self(Sha256::digest(spki(key)).into())
     }
 
-    /// Resolves `text`: a complete fingerprint, known or not, or a prefix of exactly one of `known`.
+    /// Resolves `text`: a complete fingerprint, known or not, or a prefix of exactly one of
+    /// `known`.
     ///
     /// # Errors
-    /// [`FingerprintError`] for invalid characters, for fewer than `fewest` digits ([`MIN_DIGITS`] or
-    /// [`MIN_DIGITS_TO_APPROVE`]), and for a prefix that matches none or several of `known`. `known` may contain a
-    /// fingerprint more than once.
+    /// [`FingerprintError`] for invalid characters, for fewer than `fewest` digits ([`MIN_DIGITS`]
+    /// or [`MIN_DIGITS_TO_APPROVE`]), and for a prefix that matches none or several of `known`.
+    /// `known` may contain a fingerprint more than once.
     pub fn resolve(
         text: &str,
         fewest: usize,
@@ -120,7 +123,7 @@ impl Fingerprint {
         found.ok_or(FingerprintError::Unknown(prefix))
     }
 
-    /// The first [`MIN_DIGITS_TO_APPROVE`] digits: enough for every command.
+    /// Returns the first [`MIN_DIGITS_TO_APPROVE`] digits, which every command accepts.
     pub fn short(&self) -> String {
         self.to_string()
             .chars()
@@ -148,7 +151,7 @@ impl FromStr for Fingerprint {
             let (Some(high), Some(low)) = (digit(0), digit(1)) else {
                 return Err(malformed());
             };
-            // Both digits are below 16.
+            // Both digits are below 16, so the cast is lossless.
             *byte = (high << 4 | low) as u8;
         }
         Ok(Self(bytes))
@@ -167,7 +170,8 @@ impl fmt::Debug for Fingerprint {
     }
 }
 
-/// The key's SubjectPublicKeyInfo in DER: what a TLS peer presents as its raw public key (RFC 7250).
+/// The key's SubjectPublicKeyInfo in DER: what a TLS peer presents as its raw public key (RFC
+/// 7250).
 pub fn spki(key: &VerifyingKey) -> [u8; SPKI_SIZE] {
     let mut der = [0; SPKI_SIZE];
     let (head, tail) = der.split_at_mut(SPKI_HEAD.len());
@@ -233,7 +237,8 @@ mod tests {
 
     #[test]
     fn the_fingerprint_matches_openssl_and_sha256sum() {
-        // printf '302a300506032b6570032100d75a98...511a' | xxd -r -p | sha256sum, the key of RFC 8032, test 1.
+        // printf '302a300506032b6570032100d75a98...511a' | xxd -r -p | sha256sum, the key of RFC
+        // 8032, test 1.
         let secret: Vec<u8> = (0..32)
             .map(|i| {
                 u8::from_str_radix(

@@ -1,4 +1,5 @@
-//! What the tests of several crates share; there with the feature `for-tests` only, which no program turns on.
+//! Test helpers shared by several crates. Requires the `for-tests` feature, which no program
+//! enables.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
@@ -10,10 +11,12 @@ use crate::{
     Output, Place, Program, TestCase, TestName, TestReport, Times,
 };
 
-/// Returns a UDP port that the daemons of one test can share, and that stays free until they bind it.
+/// Returns a UDP port that the daemons of one test can share, and that stays free until they bind
+/// it.
 ///
-/// A port that the kernel has chosen would not do: once it is released, any socket may get it. So this one is below
-/// the ports that the kernel hands out, and the TCP port of the same number reserves it until the process ends.
+/// A kernel-assigned port is unsuitable, because any socket may be given it once it is released.
+/// This port is below the ephemeral range, and is reserved by holding the TCP port of the same
+/// number until the process exits.
 pub fn reserved_udp_port() -> u16 {
     for port in 20_000..32_768 {
         if let Ok(reservation) = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
@@ -27,8 +30,8 @@ pub fn reserved_udp_port() -> u16 {
 }
 
 impl TestCase {
-    /// The test `NAME` of the suite `s`, in its default variant: the built-in shell runs `test/NAME.js`, and exit
-    /// code 0 passes. Change the fields that matter.
+    /// The test `NAME` of the suite `s`, in its default variant: the built-in shell runs
+    /// `test/NAME.js`, and exit code 0 passes. Change the fields that matter.
     pub fn for_tests(name: &str) -> Self {
         let args = vec![Arg::Path(format!("test/{name}.js"))];
         let name = TestName {
@@ -46,7 +49,8 @@ impl TestCase {
 }
 
 impl Output {
-    /// The output of a process that printed `stdout` and ended with `exit`. Change the other fields that matter.
+    /// The output of a process that printed `stdout` and exited with `exit`. Override other fields
+    /// as needed.
     pub fn for_tests(stdout: &str, exit: Exit) -> Self {
         Self {
             exit,
@@ -57,8 +61,8 @@ impl Output {
 }
 
 impl TestReport {
-    /// The report that [`TestCase::for_tests`] of this name has passed on this machine at the first attempt. It has
-    /// neither the case nor an output. Change the fields that matter.
+    /// A report that the [`TestCase::for_tests`] with this name passed locally on the first
+    /// attempt. It has no case or output. Override fields as needed.
     pub fn for_tests(name: &str) -> Self {
         let case = TestCase::for_tests(name);
         Self {
@@ -109,8 +113,8 @@ impl ListRunner for PlainListRunner {
     }
 }
 
-/// Returns the number of living processes with this working directory. The process ids that a confined test sees mean
-/// nothing outside its job.
+/// Returns the number of live processes with this working directory. The process ids that a
+/// confined test sees are meaningless outside its job.
 pub fn processes_in(dir: &Path) -> usize {
     let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
     let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();

@@ -1,19 +1,22 @@
-//! A hash that is stable across runs, machines and versions: it identifies tests in the records of earlier runs.
+//! A hash that is stable across runs, machines and versions: it identifies tests in the records of
+//! earlier runs.
 
 use std::hash::Hasher;
 
-/// FNV-1a, 64 bits. Feed it by [`Hasher::write`] only: what [`Hash`](std::hash::Hash) writes of a text or a number may
-/// differ from one version of Rust or one machine to the next. `Fnv::with_key(finished)` continues a hash.
+/// 64-bit FNV-1a. Only feed it through [`Hasher::write`], because the bytes that
+/// [`Hash`](std::hash::Hash) produces for a string or number may differ between Rust versions and
+/// machines. Use `Fnv::with_key(finished)` to continue a hash.
 pub use fnv::FnvHasher as Fnv;
 
-/// The hash of a text.
+/// Hashes a string.
 pub fn hash(text: &str) -> u64 {
     let mut hash = Fnv::default();
     hash.write(text.as_bytes());
     hash.finish()
 }
 
-/// The [`Entry::history_key`](crate::Entry::history_key) of the test with this [`TestCase::id`](crate::TestCase::id).
+/// The [`Entry::history_key`](crate::Entry::history_key) of the test with this
+/// [`TestCase::id`](crate::TestCase::id).
 pub fn history_key(id: &str) -> u64 {
     hash(id)
 }

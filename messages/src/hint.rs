@@ -1,7 +1,8 @@
-//! Hints: where a machine may be reached, in its own signed words.
+//! Address hints: a machine's signed statement of where it can be reached.
 //!
-//! Daemons pass hints on over their links, so a newcomer finds machines whose datagrams it never gets. Like a datagram, a
-//! hint may cause a dial, but never grants anything: only a handshake shows who is at an address.
+//! Daemons forward hints over their links, so a new daemon can find machines whose datagrams never
+//! reach it. Like a datagram, a hint may trigger a connection attempt but never grants any access:
+//! only the handshake proves who is at an address.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -14,15 +15,17 @@ use crate::{Fingerprint, MachineName};
 /// The maximum number of hosts in a hint.
 pub const MAX_HOSTS: usize = 8;
 
-/// Domain separation: prevents a hint's signature from being valid for anything else signed by the same key.
+/// Domain separation: prevents a hint's signature from being valid for anything else signed by the
+/// same key.
 const DOMAIN: &[u8] = b"flotilla hint v1\0";
 
-/// What a machine says about where it is.
+/// The addresses that a machine advertises.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hint {
-    /// The [boot](crate::Presence::boot) of its daemon, plus the number of changes since. The highest serial counts.
+    /// The daemon's [boot](crate::Presence::boot) value, plus the number of changes since. The
+    /// highest serial wins.
     pub serial: u64,
-    /// What the machine calls itself; may be empty.
+    /// The machine's self-reported name. May be empty.
     pub name: MachineName,
     /// The TCP port of its Work port.
     pub work_port: u16,
@@ -32,10 +35,10 @@ pub struct Hint {
     pub hosts: Vec<IpAddr>,
 }
 
-/// A hint as it travels. Nothing of it is known to be genuine before [`verify`](Self::verify).
+/// A hint in its wire form. Untrusted until [`verify`](Self::verify) succeeds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedHint {
-    /// The public key that has signed it.
+    /// The signer's public key.
     #[serde(with = "serde_bytes")]
     key: [u8; 32],
     /// The content.
@@ -56,7 +59,7 @@ impl Hint {
 
     /// Returns the addresses at which the Status port may answer, the likeliest first.
     pub fn status_addresses(&self) -> Vec<SocketAddr> {
-        let hosts = self.hosts.iter().filter(|host| is_one_machine(**host));
+        let hosts = self.hosts.iter().filter(|host| is_dialable_unicast(**host));
         hosts
             .map(|host| SocketAddr::new(host.to_canonical(), self.status_port))
             .collect()
@@ -80,7 +83,7 @@ impl Hint {
 }
 
 impl SignedHint {
-    /// Returns the fingerprint of the key that the hint names; `None` if that is no valid key.
+    /// Returns the fingerprint of the claimed signer, or `None` if its key is invalid.
     pub fn issuer(&self) -> Option<Fingerprint> {
         let key = key_from_bytes(&self.key).ok()?;
         Some(Fingerprint::from_key(&key))
@@ -100,8 +103,9 @@ impl SignedHint {
     }
 }
 
-/// Whether an address means the same single machine wherever it is dialled.
-pub fn is_one_machine(host: IpAddr) -> bool {
+/// Whether an address is a unicast address that is not link-local, and so can be dialled without
+/// knowing the interface.
+pub fn is_dialable_unicast(host: IpAddr) -> bool {
     let host = host.to_canonical();
     let is_special = match host {
         IpAddr::V4(v4) => v4.is_broadcast() || v4.is_link_local(),

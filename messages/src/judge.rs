@@ -1,4 +1,5 @@
-//! How a test is to be judged, as data that travels with the test. The crate `flotilla-judge` applies it.
+//! Describes how a test is judged, as data that is sent with the test. The `flotilla-judge` crate
+//! implements the judges.
 
 use std::fmt;
 
@@ -14,19 +15,20 @@ pub enum Judge {
     ExitCode,
     /// Exit code 0 and these codes pass (V8 13.5 `outproc/fuzzer.py`: -1, which is 255).
     ExitCodes(Vec<i32>),
-    /// The message suite: stdout is compared line by line with a `.out` template, and the exit code must be non-zero
-    /// iff `fails`.
+    /// The message suite: stdout is compared line by line with a `.out` template, and the exit code
+    /// must be non-zero iff `fails`.
     Template {
         /// Whether the test's directory or name marks it as one that must fail.
         fails: bool,
         /// The value of `%(basename)s`.
         basename: String,
-        /// Whether the exit code counts (not before V8 6).
+        /// Whether the exit code is checked (V8 6 and later).
         exit_code_counts: bool,
         /// What templates can contain, and which output lines are ignored.
         rules: TemplateRules,
     },
-    /// webkit and inspector: stdout must equal the expected lines. If it has `==` lines, only blocks between them count.
+    /// webkit and inspector: stdout must equal the expected lines. If it contains `==` lines, only
+    /// the blocks between them are compared.
     Lines {
         /// Whether expected lines starting with `#` are comments (webkit).
         comments: bool,
@@ -38,48 +40,51 @@ pub enum Judge {
         skip_hashes: bool,
         /// Whether blank output passes if the exit code is 0 (webkit, V8 10.4).
         blank_passes: bool,
-        /// Whether the warnings about all unknown flags are ignored, not only about `--enable-slow-asserts` (V8 15.6).
+        /// Whether the warnings about all unknown flags are ignored, not only about
+        /// `--enable-slow-asserts` (V8 15.6).
         skip_unknown_flags: bool,
         /// Whether every block between two `==` lines is compared, not only the first (V8 15.6).
         every_block: bool,
     },
-    /// stdout must satisfy the CHECK lines of the expected file, as read by LLVM's FileCheck (V8 13.7
-    /// `outproc/filecheck.py`).
+    /// stdout must satisfy the CHECK lines of the expected file, as read by LLVM's FileCheck (V8
+    /// 13.7 `outproc/filecheck.py`).
     FileCheck {
-        /// Whether the exit code must be other than 0 (V8 15.6); `None` if the exit code does not count.
+        /// Whether the exit code must be non-zero (V8 15.6). `None` if the exit code is ignored.
         fails: Option<bool>,
         /// Whether stderr is checked too, after stdout (V8 15.6).
         with_stderr: bool,
     },
     /// test262: a non-zero exit code or `FAILED!` on stdout fails.
     Exception {
-        /// The type of the error the test must end with, from the frontmatter's `negative.type`.
+        /// The type of error that the test must throw, from the frontmatter's `negative.type`.
         expected: Option<String>,
-        /// Inverts the result: for the `-fail-phase-reverse` half of a FAIL_PHASE_ONLY test, and for mozilla tests
-        /// that must fail.
+        /// Inverts the result: for the `-fail-phase-reverse` half of a FAIL_PHASE_ONLY test, and
+        /// for mozilla tests that must fail.
         negative: bool,
         /// Whether stdout must report that an asynchronous test is complete (V8 11.8).
         must_complete: bool,
     },
-    /// The exit code must be 0, and stdout must contain some texts and not others (promises-aplus).
+    /// The exit code must be 0, and stdout must contain some strings and not others
+    /// (promises-aplus).
     Phrases {
-        /// Texts that stdout must contain.
+        /// Strings that stdout must contain.
         required: Vec<String>,
-        /// Texts that stdout must not contain.
+        /// Strings that stdout must not contain.
         forbidden: Vec<String>,
         /// Inverts the result: the test must fail.
         negative: bool,
     },
-    /// mkgrokdump: stdout must equal the lines of the expected file; builds that are not shipping builds may print
-    /// anything.
+    /// mkgrokdump: stdout must equal the lines of the expected file; builds that are not shipping
+    /// builds may print anything.
     GrokDump,
-    /// mkgrokdump: stdout must be long enough and contain some names (V8 11.7); the exit code does not count.
+    /// mkgrokdump: stdout must be long enough and contain certain names (V8 11.7). The exit code is
+    /// ignored.
     PlausibleGrokDump,
     /// Custom suites: all of these checks must succeed.
     Checks(Checks),
     /// test262 on any engine, by the rules of its INTERPRETING.md.
     Test262 {
-        /// The error that must end the test, if it is a negative one.
+        /// The error that a negative test must throw.
         negative: Option<Negative>,
         /// Whether the test must report its completion (`flags: [async]`).
         asynchronous: bool,
@@ -90,12 +95,13 @@ pub enum Judge {
         /// Whether the test passes only if it prints [`END_MARK`].
         marks_end: bool,
     },
-    /// The Web Platform Tests: each subtest, and the harness, must end as these rules say, or else pass.
+    /// The Web Platform Tests: each subtest, and the harness, must have the status that these rules
+    /// specify, or pass if no rule applies.
     Subtests(SubtestExpectation),
     /// Node's tests.
     Node(NodeJudge),
-    /// Predictable builds: three runs must print the same hash of their allocations. The executor repeats the test as
-    /// `flotilla_judge::Judging` demands.
+    /// Predictable builds: three runs must print the same allocation hash. The executor repeats the
+    /// test until `flotilla_judge::Judging` returns a judgement.
     Allocations {
         /// Whether each run must print a hash.
         required: bool,
@@ -103,7 +109,7 @@ pub enum Judge {
 }
 
 impl Judge {
-    /// Returns which ends are crashes. Node's judge has a rule of its own instead.
+    /// Returns the rule for classifying crashes. Node's judge ignores this and uses its own.
     pub fn crash_rule(&self) -> CrashRule {
         match self {
             Self::Checks(checks) => checks.crashes,
@@ -125,7 +131,8 @@ impl Judge {
     /// Whether the output can be judged only if all of it is kept.
     pub fn needs_whole_output(&self) -> bool {
         match self {
-            // Standard error follows standard output.
+            // The template is matched against stdout followed by stderr, so neither can be judged
+            // as it arrives.
             Self::Node(node) => node.template.is_some(),
             Self::Checks(checks) => checks.compares_whole_text() || !checks.alternatives.is_empty(),
             _ => false,
@@ -142,11 +149,11 @@ pub struct Judgement {
     pub why: Option<String>,
 }
 
-/// What a difference has in place of an expected file, before the test's own file, if comments give the expected text.
+/// The prefix of the test's file name in a diff header, when the expected output comes from
+/// comments instead of an expected file.
 pub const COMMENTS_OF: &str = "the comments of ";
 
-/// The maximum size in bytes of the difference between an output and its expected file. A longer one is cut at the end
-/// of a line, and says so.
+/// The maximum size of a diff, in bytes. A longer one is truncated at a line boundary, with a note.
 pub const MAX_DIFFERENCE: usize = 16 << 10;
 
 /// What templates can contain and which output lines are ignored: this differs between V8 versions.
@@ -154,9 +161,9 @@ pub const MAX_DIFFERENCE: usize = 16 << 10;
 pub struct TemplateRules {
     /// Whether output lines starting with `WARNING: linker:` are ignored (V8 9).
     pub skip_linker_warnings: bool,
-    /// Further output lines that are ignored, compared as a whole.
+    /// Additional output lines to ignore, matched exactly.
     pub ignored_lines: Vec<String>,
-    /// Further output lines that are ignored, by their beginning (V8 15.6).
+    /// Prefixes of additional output lines to ignore (V8 15.6).
     pub ignored_prefixes: Vec<String>,
     /// Whether `{ADDRESS}` matches an address (V8 11.6).
     pub addresses: bool,
@@ -167,32 +174,33 @@ pub struct TemplateRules {
 /// The checks on an output; a test passes if all of them succeed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checks {
-    /// How the process must end.
+    /// The required exit status.
     pub exit: ExitRule,
-    /// Which ends are crashes.
+    /// Which exit statuses are crashes.
     pub crashes: CrashRule,
-    /// Whether an outcome other than PASS is expected. An exit code that may be a wrapper's word for a signal is then
-    /// taken for a crash, since the known failure would hide one.
+    /// Whether an outcome other than PASS is expected. An exit code that may be a wrapper script
+    /// reporting a signal is then treated as a crash, which the known failure would otherwise hide.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_known_failure: bool,
     /// The comparison with the expected file, if there is one.
     pub compare: Option<Compare>,
-    /// What the comments of the test say that it prints.
+    /// The expected output given in the test's comments.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub inline: InlineOutput,
-    /// What is replaced in a stream before it is compared, in this order.
+    /// Replacements applied to a stream, in order, before it is compared.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replacements: Vec<Replacement>,
     /// Patterns for standard output.
     pub stdout: Patterns,
     /// Patterns for standard error.
     pub stderr: Patterns,
-    /// The type of the uncaught error that must occur as a word on either stream (test262's `negative.type`).
+    /// The type of the uncaught error that must occur as a word on either stream (test262's
+    /// `negative.type`).
     pub error: Option<String>,
     /// How a test reports that it was skipped.
     #[serde(default, skip_serializing_if = "SkipRule::is_empty")]
     pub skip: SkipRule,
-    /// Whether a test fails that leaves processes behind.
+    /// Whether a test fails if it leaks processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaks_fail: bool,
     /// The name of the test that GoogleTest must report as passed.
@@ -201,7 +209,8 @@ pub struct Checks {
     /// Set if standard output is TAP, whose test points are subtests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tap: Option<Box<Tap>>,
-    /// Further sets of checks. If these checks fail, the test still passes if it meets one of those.
+    /// Alternative sets of checks. If these checks fail, the test still passes if it satisfies one
+    /// of the alternatives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alternatives: Vec<Self>,
 }
@@ -211,30 +220,33 @@ pub struct Checks {
 pub struct Tap {
     /// What is expected of the subtests.
     pub expected: SubtestExpectation,
-    /// The root with a separator at its end. It is removed from names, so that they are the same in every checkout.
+    /// The root with a separator at its end. It is removed from names, so that they are the same in
+    /// every checkout.
     pub root: String,
 }
 
 impl Checks {
-    /// Whether a stream is compared as a whole, and cannot be compared line by line while it goes by.
+    /// Whether a stream must be compared as a whole, rather than line by line as it arrives.
     pub fn compares_whole_text(&self) -> bool {
         !self.replacements.is_empty()
-            || self.compare.is_some_and(|it| it.by == CompareBy::FileCheck)
+            || self
+                .compare
+                .is_some_and(|compare| compare.by == CompareBy::FileCheck)
     }
 }
 
-/// How a process must end.
+/// The exit status that a test requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ExitRule {
-    /// With this exit code.
+    /// Exactly this exit code.
     Code(i32),
-    /// With any code except 0, or by an abort where that is no crash.
+    /// Any non-zero code, or an abort where that is not considered a crash.
     Failure,
-    /// By an abort, as a failed assertion of C causes.
+    /// An abort, such as from a failed C assertion.
     Abort,
-    /// By any signal or exception.
+    /// Any signal or Windows exception.
     Crash,
-    /// In any way.
+    /// Any exit status.
     Any,
 }
 
@@ -244,31 +256,33 @@ impl Default for ExitRule {
     }
 }
 
-/// Which ends of a process are crashes.
+/// Which exit statuses are classified as crashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CrashRule {
-    /// As in V8's runner: any signal but SIGABRT. The output does not count.
+    /// As in V8's runner: any signal except SIGABRT. The output is ignored.
     #[default]
     V8,
-    /// Any signal. Also any exit code but 0, if the output has the report of a sanitizer, of a failed assertion of C, or
-    /// of a panic of Rust.
+    /// Any signal. Also any non-zero exit code, if the output contains a sanitizer report, a failed
+    /// C assertion or a Rust panic.
     Strict,
-    /// As [`Self::Strict`], but an abort without such a report is how the engine fails.
+    /// Like [`Self::Strict`], but an abort without such a report is an ordinary failure.
     AbortFails,
 }
 
-/// The variable with the options of UndefinedBehaviorSanitizer.
+/// The environment variable for UndefinedBehaviorSanitizer's options.
 pub const UBSAN_OPTIONS: &str = "UBSAN_OPTIONS";
 
-/// Returns the value that a variable needs so that no report of a sanitizer is missed, if that is not its `own` value.
-/// This is for tests whose rule is not [`CrashRule::V8`]. The own options come last, and so win.
+/// Returns the value that the variable `name` needs so that no sanitizer report is missed, or
+/// `None` if its current value `own` is sufficient. Used for tests whose rule is not
+/// [`CrashRule::V8`]. The existing options come last, so they take precedence.
 pub fn strict_sanitizer_options(name: &str, own: &str) -> Option<String> {
     let mut options = Vec::new();
-    // By default, this sanitizer lets a process go on and end well, and then its report would not count.
+    // By default, UBSan lets the process continue and exit successfully, so its report would be
+    // ignored.
     if name == UBSAN_OPTIONS {
         options.push("halt_on_error=1");
     }
-    // A report that goes to a file is not seen, so the way in which the process ends must show it.
+    // A report written to a file is not visible to the judge, so the exit status must reveal it.
     if name.ends_with("SAN_OPTIONS") && own.contains("log_path") {
         options.push("abort_on_error=1");
     }
@@ -291,7 +305,7 @@ pub enum Stream {
 }
 
 impl Stream {
-    /// The name by which messages call the stream.
+    /// The stream's name in messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Stdout => "stdout",
@@ -309,24 +323,25 @@ pub struct Compare {
     pub by: CompareBy,
 }
 
-/// How a stream is compared with an expected text.
+/// How a stream is compared with the expected output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareBy {
-    /// Whitespace at the ends of lines, the kind of line ending, and empty lines at the end are ignored.
+    /// Whitespace at the ends of lines, the kind of line ending, and empty lines at the end are
+    /// ignored.
     #[default]
     Lines,
-    /// Each byte counts.
+    /// The bytes must match exactly.
     Bytes,
     /// The text has `CHECK` lines, as for LLVM's FileCheck.
     FileCheck,
 }
 
-/// The expected texts of a test that has no file for them.
+/// Expected output that is given in the test's comments instead of a separate file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InlineOutput {
-    /// The text of standard output; `None` if any will do.
+    /// The expected stdout, or `None` if it is not checked.
     pub stdout: Option<String>,
-    /// The text of standard error; `None` if any will do.
+    /// The expected stderr, or `None` if it is not checked.
     pub stderr: Option<String>,
     /// How they are compared.
     pub by: CompareBy,
@@ -334,17 +349,17 @@ pub struct InlineOutput {
     pub origins: Box<CommentLines>,
 }
 
-/// For each expected line of a stream, the line of the test that has its comment.
+/// Maps each expected line of a stream to the line number of its comment in the test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommentLines {
-    /// Those of standard output.
+    /// The line numbers for stdout.
     pub stdout: Vec<usize>,
-    /// Those of standard error.
+    /// The line numbers for stderr.
     pub stderr: Vec<usize>,
 }
 
 impl InlineOutput {
-    /// Returns the text of this stream.
+    /// Returns the expected output for this stream.
     pub fn of(&self, stream: Stream) -> Option<&str> {
         match stream {
             Stream::Stdout => self.stdout.as_deref(),
@@ -353,17 +368,17 @@ impl InlineOutput {
     }
 }
 
-/// Replaces what differs from run to run in an output, such as addresses.
+/// A substitution for output that varies between runs, such as addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replacement {
     /// A regular expression, in which `^` and `$` match at line ends.
     pub pattern: String,
-    /// The text for each match, in which `$1` or `${name}` stands for a group.
+    /// The replacement string, in which `$1` or `${name}` refers to a capture group.
     pub with: String,
 }
 
-/// Regular expressions that a stream must or must not match, in the syntax of the crate `regex`. They match anywhere
-/// in the text.
+/// Regular expressions that a stream must or must not match, in the syntax of the crate `regex`.
+/// They match anywhere in the text.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Patterns {
     /// Every one of these must match.
@@ -372,20 +387,20 @@ pub struct Patterns {
     pub forbidden: Vec<String>,
 }
 
-/// How a test reports that it was skipped. Each sign is enough.
+/// How a test reports that it was skipped. Any one of these is sufficient.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SkipRule {
-    /// The exit code that means it, whatever else the test does.
+    /// An exit code that signals a skip, regardless of the output.
     pub exit_code: Option<i32>,
-    /// Regular expressions, as in [`Patterns`]. One of them must match standard output, and the
-    /// process must end as for a pass. The first group of the expression is the reason, or else the line of the match.
+    /// Regular expressions, as in [`Patterns`]. One must match stdout, and the exit status must be
+    /// that of a pass. The skip reason is the first capture group, or else the matching line.
     pub stdout: Vec<String>,
     /// Regular expressions for standard error, with the same meaning.
     pub stderr: Vec<String>,
 }
 
 impl SkipRule {
-    /// Whether a test has no way to report it.
+    /// Whether there is no way for a test to report a skip.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -436,29 +451,34 @@ impl fmt::Display for Phase {
 /// How an engine's shell reports an uncaught error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uncaught {
-    /// A regular expression whose group `type` is the error's type as the shell prints it; its group `phase`, if it has
-    /// one, is the phase's name. Some shells do not name some errors: if a group named after an error matches instead
-    /// (`SyntaxError`, then of the phase parse, or `Test262Error`), it is that error. If the group `rejection`
-    /// matches instead, the shell ended because of an unhandled promise rejection, which is not an error of the
-    /// language. The first match on stderr counts, otherwise the first on stdout.
+    /// A regular expression that matches an uncaught error. The first match on stderr is used, or
+    /// else the first on stdout.
+    ///
+    /// The `type` group captures the error's type as the shell prints it, and the optional `phase`
+    /// group captures the phase. Some shells print certain errors without a type. For those, a
+    /// group named after the error can match instead: `SyntaxError` (which implies the parse phase)
+    /// or `Test262Error`. If the `rejection` group matches instead, the shell exited because of an
+    /// unhandled promise rejection, which the language does not consider an error.
     pub pattern: String,
-    /// How the phase of a SyntaxError is recognized if the pattern does not tell it.
+    /// How to recognise the phase of a SyntaxError if `pattern` does not capture it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phases: Option<PhaseSigns>,
-    /// Whether the shell aborts after such an error, so that an abort is no crash.
+    /// Whether the shell aborts after an uncaught error, in which case an abort is not a crash.
     pub aborts: bool,
-    /// Whether the harness has added [`ERROR_TAG`] to the name of the expected error. A report without it is then of a value
-    /// that only reads like that error, such as a string.
+    /// Whether the harness adds [`ERROR_TAG`] to the name of the expected error. An untagged report
+    /// then comes from a value that only looks like that error, such as a string.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tagged: bool,
 }
 
-/// What the harness of a negative test puts before the `name` of the error that it expects; see [`Uncaught::tagged`].
-/// A pattern for names of errors, such as `\w*Error`, matches the longer name too.
-pub const ERROR_TAG: &str = "Sealed_";
+/// The prefix that a negative test's harness adds to the `name` of the expected error; see
+/// [`Uncaught::tagged`]. A pattern for error names, such as `\w*Error`, still matches the tagged
+/// name.
+pub const ERROR_TAG: &str = "Tagged_";
 
-/// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. The first that matches
-/// counts. If none does, the phase is unknown. That fails a test which expects the error at run time, and no other.
+/// Regular expressions that identify the phase of a SyntaxError. They are applied to the output
+/// starting at the match of [`Uncaught::pattern`], and the first that matches wins. If none does,
+/// the phase is unknown, which only fails tests that expect the error at run time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PhaseSigns {
@@ -466,25 +486,28 @@ pub struct PhaseSigns {
     pub runtime: Option<String>,
     /// Matches if modules were being linked.
     pub resolution: Option<String>,
-    /// Matches if the error came from the parser, for example a place in the source.
+    /// Matches if the error came from the parser, for example a source location.
     pub parse: Option<String>,
 }
 
-/// What a harness prints when all of it has been evaluated, before a negative test: without that line, the error may be
-/// the harness's own.
+/// The line that a negative test's harness prints once it has loaded. Without it, the error may
+/// have come from the harness.
 pub const HARNESS_LOADED: &str = "Test262:HarnessLoaded";
 
-/// What is printed, at the end of a line, when a positive test has reached its end. An engine may exit with 0 before.
+/// The marker printed at the end of a line when a positive test reaches its end. An engine may exit
+/// with code 0 before that.
 pub const END_MARK: &str = "Test262:End";
 
-/// Whether a test's harness prints [`HARNESS_LOADED`], and where it is. If it does, a negative test needs that line.
+/// Whether a test's harness prints [`HARNESS_LOADED`], and how it is loaded. If it prints the line,
+/// a negative test requires it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HarnessReport {
     /// The harness prints nothing.
     Silent,
-    /// The harness is a script of its own.
+    /// The harness is a separate script.
     Apart,
-    /// The harness is one script with the test, so the line is also missing if the test does not parse.
+    /// The harness and test are concatenated, so the line is also missing if the test fails to
+    /// parse.
     Joined,
 }
 
@@ -493,7 +516,7 @@ pub enum HarnessReport {
 pub struct NodeJudge {
     /// Whether the test must fail. A crash or a timeout is not inverted.
     pub negative: bool,
-    /// How the output is compared with the expected file, if it is. The exit code then does not count.
+    /// How the output is compared with the expected file. If set, the exit code is ignored.
     pub template: Option<NodeTemplate>,
     /// Whether the test fails if V8 reports that it cannot optimize a function (`--check-deopts`).
     pub forbids_deopts: bool,
@@ -501,11 +524,13 @@ pub struct NodeJudge {
 
 /// The comparison of standard output, followed by standard error, with a `.out` file.
 ///
-/// In its lines `*` matches any text, `%(basename)s` is the name of the test's file and `%%` a `%`. It has no comments.
+/// In its lines `*` matches any text, `%(basename)s` is the name of the test's file and `%%` a `%`.
+/// It has no comments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeTemplate {
     /// The value of `%(basename)s`.
     pub basename: String,
-    /// Whether the test ran in a terminal. Control characters and trailing blanks then do not count, nor do signals.
+    /// Whether the test ran in a terminal. If so, control characters, trailing whitespace and
+    /// signals are ignored.
     pub terminal: bool,
 }

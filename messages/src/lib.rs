@@ -1,22 +1,27 @@
-//! The values that Flotilla's crates exchange. This crate has no socket, no clock and no file.
+//! The data types shared by all of Flotilla's crates: test cases, results, events and wire
+//! messages. This crate performs no network or file I/O, and never reads the clock.
 //!
 //! # A tour
 //!
-//! **From a tree to a result.** A suite lists its tests as [`Cases`], and makes a [`TestCase`] for each: a command with
-//! paths relative to the root, perhaps a [`Recipe`] for a file that is put together where the test runs, and the
-//! [`Judge`] for its output. A machine runs the case and gets an [`Output`], from which the crate `flotilla-judge` makes a
-//! [`Judgement`]. The suites and the code that runs tests do not know each other: they meet only in these types.
+//! **From a checkout to a result.** A suite lists its tests as [`Cases`], and builds a [`TestCase`]
+//! for each. A case consists of a command with paths relative to the root, an optional [`Recipe`]
+//! for a file that is generated where the test runs, and the [`Judge`] for its output. Running a
+//! case produces an [`Output`], which the `flotilla-judge` crate turns into a [`Judgement`]. Suites
+//! and executors do not depend on each other; these types are their only interface.
 //!
-//! **From results to reports.** All that happens in a run is an [`Event`], and every [`Reporter`] gets the same ones. A
-//! [`TestReport`] has the verdict on one test with its evidence. The last event has the [`RunEnd`], whose [`Conclusion`]
-//! gives the exit code.
+//! **From results to reports.** Everything that happens in a run is an [`Event`], and every
+//! [`Reporter`] receives the same events. A [`TestReport`] contains one test's verdict and the
+//! evidence for it. The last event carries the [`RunEnd`], whose [`Conclusion`] determines the exit
+//! code.
 //!
-//! **Between machines.** Machines find each other by a signed [`Datagram`] or [`hint`], and are known by the
-//! [`Fingerprint`] of their key. They trust each other after [`pairing`], and tell others so in a [`statement`]. A client asks for work
-//! with a signed [`packet`], and sends its files as [`inputs`]. The messages of each [`port`] travel in the frames of
-//! [`wire`]. Whatever text comes from another machine is [`untrusted`].
+//! **Between machines.** Machines discover each other through a signed [`Datagram`] or [`hint`],
+//! and are identified by the [`Fingerprint`] of their key. They establish trust by [`pairing`], and
+//! publish it in a [`statement`]. A client submits work in a signed [`packet`], and sends its files
+//! as [`inputs`]. The messages for each [`port`] are framed by [`wire`]. Any text from another
+//! machine is [`untrusted`].
 //!
-//! Every crate depends on this one, so an edit here rebuilds them all. Code that only one crate needs belongs there.
+//! Every crate depends on this one, so an edit here rebuilds them all. Code that only one crate
+//! needs belongs there.
 
 pub mod amount;
 pub mod case;
@@ -66,7 +71,7 @@ pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
 pub use diagnosis::{Baseline, Comparison, Diagnosis, SourceExcerpt, Stacks};
 pub use event::{
-    ChangedInputs, Event, EventKind, OutputViewer, PeerNews, PeerPart, Placement, PrintedTo,
+    ChangedInputs, Event, EventKind, OutputViewer, PeerRole, PeerUpdate, Placement, PrintedTo,
     Reporter, Shortcut, TestReport, Times, Why,
 };
 pub use exec_settings::ExecSettings;
@@ -100,10 +105,11 @@ pub use subtests::{Subtest, SubtestExpectation, SubtestRule, SubtestStatus, Subt
 pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
 
-/// The environment variable with the secret by which workers join a run. No test inherits it.
+/// The environment variable holding the secret that workers use to join a run. Tests never inherit
+/// it.
 pub const JOIN_SECRET_VARIABLE: &str = "FLOTILLA_JOIN_SECRET";
 
-/// Tells serde that a field need not be sent.
+/// A `skip_serializing_if` predicate for fields that have their default value.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }

@@ -1,7 +1,7 @@
-//! Which tests a run has: the trait [`Cases`], the tests that are skipped, and the commands that list tests.
+//! Listing a run's tests: the [`Cases`] trait, skipped tests, and commands that list tests.
 //!
-//! The suites know which command lists their tests, but start no process. The program that uses them supplies a
-//! [`ListRunner`].
+//! Suites specify the command that lists their tests, but never spawn processes. The calling
+//! program supplies a [`ListRunner`] for that.
 
 use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsString;
@@ -16,14 +16,14 @@ use crate::case::{CaseId, TestCase};
 use crate::name::TestName;
 use crate::output::{Captured, Exit, Memory, Output};
 
-/// The tests of a run. `suites` implements it; the scheduler takes the entries, and an executor asks for the case of
-/// one. Both are lazy: tests start running before listing is complete.
+/// The tests of a run, implemented by `suites`. The scheduler consumes the entries, and executors
+/// request individual cases. Both are lazy, so tests start running before listing is complete.
 pub trait Cases: Send + Sync {
-    /// The tests to run, in starting order, found while the iterator advances.
+    /// Returns the tests to run, in starting order. They are discovered as the iterator advances.
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_>;
 
-    /// Some or all of the [entries](Self::entries) of the tests with these full names, if they can be found sooner than by
-    /// listing all.
+    /// Returns some or all of the [entries](Self::entries) for the tests with these full names, if
+    /// that is faster than listing everything.
     fn entries_named(&self, _names: &HashSet<&str>) -> Vec<Entry> {
         Vec::new()
     }
@@ -34,7 +34,7 @@ pub trait Cases: Send + Sync {
     /// [`Unrunnable`] when the test's files cannot be read or are invalid.
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>>;
 
-    /// The names of a test. Override it if they are known without making the case.
+    /// Returns a test's name. Override this if the name is available without building the case.
     fn name(&self, id: CaseId) -> TestName {
         match self.case(id) {
             Ok(case) => case.name,
@@ -42,7 +42,7 @@ pub trait Cases: Send + Sync {
         }
     }
 
-    /// The file from which the case of a test is made, if there is one: an absolute path.
+    /// Returns the absolute path of the file from which a test's case is built, if any.
     fn source_file(&self, _id: CaseId) -> Option<PathBuf> {
         None
     }
@@ -52,7 +52,7 @@ pub trait Cases: Send + Sync {
         0
     }
 
-    /// These tests, made one by one while the iterator advances.
+    /// Returns the skipped tests, lazily.
     fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
         Box::new(std::iter::empty())
     }
@@ -67,7 +67,7 @@ pub struct Entry {
     pub build: u32,
     /// Marked SLOW: such tests start first.
     pub slow: bool,
-    /// Marked HEAVY: only a few may run at once on one machine.
+    /// Marked HEAVY: only a few may run concurrently on one machine.
     pub heavy: bool,
     /// Whether it is [serial](TestCase::serial).
     pub serial: bool,
@@ -76,7 +76,8 @@ pub struct Entry {
     /// Identifies the test across runs, to look up its earlier durations and outcomes:
     /// [`history_key`](crate::history_key) of [`TestCase::id`].
     pub history_key: u64,
-    /// Set if the test starts before those without a priority. Such tests start in the order of their entries.
+    /// Set if the test starts before those without a priority. Such tests start in the order of
+    /// their entries.
     pub priority: Option<Priority>,
 }
 
@@ -85,7 +86,7 @@ pub struct Entry {
 pub enum Priority {
     /// The test failed or was flaky when it last ran.
     Failed,
-    /// The history has results of most other tests, but none of this one.
+    /// The history has results for most other tests, but not for this one.
     New,
     /// The test's file is part of the change, or was written after its last run.
     Edited,
@@ -105,7 +106,7 @@ impl Priority {
         Self::Long,
     ];
 
-    /// Returns the word of the event log.
+    /// Returns the identifier used in the event log.
     pub fn word(self) -> &'static str {
         match self {
             Self::Failed => "failed_before",
@@ -117,7 +118,7 @@ impl Priority {
     }
 }
 
-/// Reads well after "early, because ".
+/// Worded to follow "early, because ".
 impl fmt::Display for Priority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -130,8 +131,8 @@ impl fmt::Display for Priority {
     }
 }
 
-/// A group of tests that never run at the same time, by the hash of its name. Two names with the same hash only keep
-/// more tests apart than necessary.
+/// A group of tests that never run concurrently, identified by the hash of its name. A collision is
+/// harmless: it only serialises more tests than necessary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TestGroup(NonZeroU32);
 
@@ -143,7 +144,7 @@ impl TestGroup {
     }
 }
 
-/// A test that cannot be run. This is the verdict of that test; it never ends the run.
+/// A test that cannot be run. This becomes the test's verdict, and never aborts the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{reason}")]
 pub struct Unrunnable {
@@ -151,12 +152,13 @@ pub struct Unrunnable {
     pub name: TestName,
     /// A stable identity, like [`TestCase::id`].
     pub id: String,
-    /// What prevents the test from running, with the file concerned; reads well after "cannot run the test: ".
+    /// What prevents the test from running, including the relevant file. Worded to follow "cannot
+    /// run the test: ".
     pub reason: String,
 }
 
 impl Unrunnable {
-    /// The error for an id that names no test of this run.
+    /// The error for an unknown test id.
     pub fn no_such_test(id: CaseId) -> Self {
         let name = TestName {
             suite: String::new(),
@@ -178,24 +180,24 @@ impl Unrunnable {
 pub struct ListCommand {
     /// The program and its arguments. A program without `/` is looked up in PATH.
     pub argv: Vec<OsString>,
-    /// Variables on top of the environment of tests.
+    /// Variables to set in addition to the tests' environment.
     pub env: BTreeMap<String, String>,
-    /// Variables of that environment that the command must not see.
+    /// Variables to remove from that environment.
     pub unset_env: Vec<String>,
-    /// The time after which there must be a result.
+    /// The timeout for the command.
     pub timeout: Duration,
     /// The number of bytes that it may print on each stream.
     pub max_output: usize,
 }
 
-/// What a [`ListCommand`] did.
+/// The result of a [`ListCommand`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListOutput {
-    /// How the command ended.
+    /// The exit status.
     pub exit: Exit,
-    /// Whether it was ended because the time was over.
+    /// Whether the command was killed because it timed out.
     pub timed_out: bool,
-    /// Whether it was ended because it printed too much.
+    /// Whether the command was killed because it printed too much.
     pub too_long: bool,
     /// Standard output.
     pub stdout: Vec<u8>,
@@ -234,50 +236,55 @@ impl From<ListOutput> for Output {
     }
 }
 
-/// Why a [`ListRunner`] could not run a command. Each runner has errors of its own.
+/// Why a [`ListRunner`] could not run a command. Boxed because each implementation has its own
+/// error type.
 pub type StartError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Runs commands that list tests.
 pub trait ListRunner: fmt::Debug + Send + Sync {
-    /// Runs a command in the tree's root until its first process ends. Nothing that it started is left then.
+    /// Runs a command in the tree's root until its main process exits. No process that it spawned
+    /// is left running.
     ///
     /// # Errors
-    /// The reason why it could not be started.
+    /// Fails if the command cannot be started.
     fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError>;
 
-    /// Starts a command as a [warm engine](crate::warm), and gives it these files in turn. Returns the output of each, and
-    /// last that of the engine's end. The limits of the command hold for each file. A file is taken only after the one
-    /// before has run, so all may have one path.
+    /// Starts a command as a [warm engine](crate::warm), and runs these files in it in order.
+    /// Returns the output of each, followed by the engine's output on exit. The command's limits
+    /// apply per file. The iterator only advances after the previous file has run, so all files may
+    /// share one path.
     ///
     /// # Errors
-    /// The reason why a file has no output.
+    /// Fails if any file produces no result.
     fn run_warm(&self, _: &ListCommand, _files: WarmFiles<'_>) -> Result<Vec<Output>, StartError> {
         Err("cannot be checked in the sandbox".into())
     }
 }
 
-/// The files for a warm engine. Each is written when it is taken.
+/// The files to run in a warm engine. Each is written when the iterator yields it.
 pub type WarmFiles<'a> = &'a mut (dyn Iterator<Item = std::io::Result<PathBuf>> + Send);
 
 /// The reason why a test is skipped. Formats as `rule 'a*' (ALWAYS), test/s/s.status:3`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Skip {
-    /// The rule of an expectations file, the option (such as `--slow-tests=skip`), or the reason why the host or the
-    /// build cannot run the test.
+    /// The rule of an expectations file, the option (such as `--slow-tests=skip`), or the reason
+    /// why the host or the build cannot run the test.
     pub rule: String,
-    /// Condition of the section that contains the rule; empty if it always holds, and if no file skips the test.
+    /// Condition of the section that contains the rule; empty if it always holds, and if no file
+    /// skips the test.
     pub condition: String,
     /// The variant that is skipped; `None` if the test is skipped before variants are applied.
     pub variant: Option<String>,
-    /// The file that contains the rule, relative to the root, and its line, from 1; `None` if no file skips the test.
+    /// The file that contains the rule, relative to the root, and its line, from 1; `None` if no
+    /// file skips the test.
     pub place: Option<(PathBuf, usize)>,
     /// The reason that the file's author gives.
     pub reason: Option<String>,
 }
 
 impl Skip {
-    /// True if `--run-skipped` runs the test.
-    pub fn is_lifted_by_option(&self) -> bool {
+    /// Whether `--run-skipped` overrides this skip.
+    pub fn is_overridden_by_run_skipped(&self) -> bool {
         self.place.is_some() || self.reason.is_some()
     }
 }
@@ -311,11 +318,12 @@ impl fmt::Display for Skip {
 pub struct SkippedTest {
     /// The test's name. The variant is empty if the test is skipped in every variant.
     pub name: TestName,
-    /// The test's stable identity, as in [`TestCase::id`](crate::TestCase::id); without a variant if the name has none.
+    /// The test's stable identity, as in [`TestCase::id`](crate::TestCase::id); without a variant
+    /// if the name has none.
     pub id: String,
     /// Why it is skipped.
     pub skip: Skip,
-    /// The test's labels, if its suite has a score of conformance.
+    /// The test's labels, if its suite reports a conformance score.
     pub labels: Option<Labels>,
 }
 
@@ -324,7 +332,7 @@ pub struct SkippedTest {
 pub struct Labels {
     /// The first two directories of its path, such as `built-ins/Array`.
     pub area: String,
-    /// The features that it names, as listed in `features.txt`.
+    /// The features that the test requires, as listed in `features.txt`.
     pub features: Vec<String>,
     /// The test's id in the specification, such as `sec-array.from`.
     pub esid: Option<String>,
@@ -360,7 +368,10 @@ mod tests {
             ..explained
         };
         assert_eq!(
-            (by_name.to_string().as_str(), by_name.is_lifted_by_option()),
+            (
+                by_name.to_string().as_str(),
+                by_name.is_overridden_by_run_skipped()
+            ),
             ("bug 7", true)
         );
         let by_option = Skip {
@@ -370,7 +381,7 @@ mod tests {
         assert_eq!(
             (
                 by_option.to_string().as_str(),
-                by_option.is_lifted_by_option()
+                by_option.is_overridden_by_run_skipped()
             ),
             ("--slow-tests=skip", false)
         );

@@ -1,4 +1,5 @@
-//! The names of tests, and how they are printed and typed: bare, or in double quotes if they could mean something else.
+//! Test names, and how they are printed and parsed. A name is double-quoted if it would otherwise
+//! be ambiguous.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::untrusted::is_harmful;
 
-/// The names that reports and command lines use for a test.
+/// A test's name, as used in reports and on the command line.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TestName {
     /// The suite, such as `mjsunit`.
@@ -18,7 +19,8 @@ pub struct TestName {
     pub variant: String,
     /// Distinguishes subtests of one variant (test262: `strict`); `None` if there is only one.
     pub detail: Option<String>,
-    /// True if the tree's tests have no other variant to tell apart, so that the printed name leaves this one out.
+    /// Whether this is the only variant of the tree's tests, in which case the printed name omits
+    /// it.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_only_variant: bool,
 }
@@ -29,7 +31,8 @@ impl TestName {
         [&self.suite, "/", &self.name].concat()
     }
 
-    /// The variant with the detail, such as `stress` or `default strict`, as V8's own formats have it.
+    /// The variant and detail as V8's output formats print them, such as `stress` or `default
+    /// strict`.
     pub fn variant_and_detail(&self) -> String {
         match &self.detail {
             Some(detail) => format!("{} {detail}", self.variant),
@@ -37,12 +40,13 @@ impl TestName {
         }
     }
 
-    /// The part of the printed name that distinguishes the runs of one test, such as `stress` or `default, strict`.
+    /// The part of the printed name that distinguishes the runs of one test, such as `stress` or
+    /// `default, strict`.
     pub fn variation(&self) -> String {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
-    /// Whether the printed name has no part in brackets, although the test has a variant.
+    /// Whether the printed name omits the parenthesised variant, although the test has one.
     pub fn omits_variant(&self) -> bool {
         self.is_only_variant && self.detail.is_none()
     }
@@ -53,11 +57,11 @@ impl TestName {
     }
 }
 
-/// The one printed form of a test's name: `suite/name (variant, detail)`. A test before variants has only the first part,
-/// which is [in quotes](typed) if it could mean something else.
+/// The canonical printed form of a test's name: `suite/name (variant, detail)`. A test without a
+/// variant has only the first part, which is [quoted](typed) if it would be ambiguous.
 impl fmt::Display for TestName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Written part by part: a list has many thousand names.
+        // Write the parts separately to avoid allocating: a listing has many thousands of names.
         if is_plain(&self.suite) && is_plain(&self.name) {
             f.write_str(&self.suite)?;
             f.write_str("/")?;
@@ -80,8 +84,9 @@ impl fmt::Display for TestName {
     }
 }
 
-/// Returns the name as it must be typed to mean this test alone: in quotes if it has control or invisible characters
-/// or a `*`, or could be taken for an option, a path, or another test in one of its variants: `a (default)`.
+/// Returns the name as it must be typed to select exactly this test. It is quoted if it contains
+/// control or invisible characters or a `*`, or could be mistaken for an option, a path, or another
+/// test's variant: `a (default)`.
 pub fn typed(name: &str) -> Cow<'_, str> {
     if is_plain(name) {
         return Cow::Borrowed(name);
@@ -96,10 +101,10 @@ pub fn typed(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether a name has only letters, digits, `_`, `-`, `.` and `/`, is no option, and has no part that is empty or starts
-/// with a dot. That is true of almost all names, and lists have many thousand of them.
+/// The fast path for almost all names. Whether a name contains only letters, digits, `_`, `-`, `.`
+/// and `/`, does not look like an option, and has no component that is empty or starts with a dot.
 fn is_plain(name: &str) -> bool {
-    // Without branches, so that the compiler checks many bytes at once.
+    // Branch-free, so that the compiler can vectorise it.
     let fits =
         |byte: u8| byte.is_ascii_alphanumeric() | matches!(byte, b'-'..=b'/') | (byte == b'_');
     let bytes = name.as_bytes();
@@ -112,8 +117,8 @@ fn is_plain(name: &str) -> bool {
     all_fit && !matches!(first, b'-'..=b'/') && !name.ends_with('/')
 }
 
-/// Returns the name in quotes, on one line. Within quotes only `\` is special: `\"`, `\\`, `\n`, `\r`, `\t` and `\u{1f}`
-/// stand for one character each.
+/// Returns the name in quotes, on one line. Within quotes only `\` is special: `\"`, `\\`, `\n`,
+/// `\r`, `\t` and `\u{1f}` stand for one character each.
 pub fn quote(name: &str) -> String {
     let mut quoted = String::with_capacity(name.len() + 2);
     quoted.push('"');
@@ -129,11 +134,11 @@ pub fn quote(name: &str) -> String {
     quoted
 }
 
-/// A name with the text after it, or the byte offset of what is wrong and the message.
+/// A parsed name and the remaining input, or an error's byte offset and message.
 pub type Unquoted<'a> = Result<(String, &'a str), (usize, &'static str)>;
 
-/// Reads a quoted name at the start of a text. Returns it with the text after it, or `None` if the text does not start
-/// with a quotation mark.
+/// Parses a quoted name at the start of `text`. Returns the name and the remaining input, or `None`
+/// if `text` does not start with a quotation mark.
 ///
 /// # Errors
 /// An unclosed quotation mark, or an unknown escape.
@@ -158,7 +163,7 @@ pub fn unquote(text: &str) -> Option<Unquoted<'_>> {
     }
 }
 
-/// Reads what follows a backslash. Returns the character with the text after it.
+/// Parses the escape sequence after a backslash. Returns the character and the remaining input.
 fn escaped(text: &str) -> Option<(char, &str)> {
     let c = text.chars().next()?;
     let rest = &text[c.len_utf8()..];
@@ -182,12 +187,13 @@ pub struct PrintedName<'a> {
     pub written: &'a str,
     /// The name: `mjsunit/a`.
     pub name: Cow<'a, str>,
-    /// The text in brackets, such as `stress`.
+    /// The text in parentheses, such as `stress`.
     pub variation: &'a str,
 }
 
 impl<'a> PrintedName<'a> {
-    /// Splits `mjsunit/a (stress)`; `None` if the text has no such form. A pattern has no variation.
+    /// Splits a name such as `mjsunit/a (stress)`. Returns `None` if there is no parenthesised
+    /// part, or if the name is an unquoted wildcard pattern.
     pub fn parse(text: &'a str) -> Option<Self> {
         let (written, variation) = text.strip_suffix(')')?.rsplit_once(" (")?;
         let name = match unquote(written) {

@@ -1,7 +1,8 @@
 //! Suggests a known name for a mistyped one.
 
-/// The candidate nearest to `word`, if one is near enough to be worth naming: at most a third of its letters
-/// differ (a swap of neighbours counts as one) but not all, or `word` is how it begins. Of equally near ones the first.
+/// Returns the candidate closest to `word`, if one is close enough to suggest: at most a third of
+/// the letters differ (a transposition counts as one edit) but not all of them, or `word` is a
+/// prefix of it. Ties go to the first candidate.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
     let letters = word.chars().count();
@@ -10,7 +11,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let mut begins = None;
     for candidate in candidates {
         let lower = candidate.to_lowercase();
-        // The distance is at least the difference in length, which costs nothing to know.
+        // The difference in length is a cheap lower bound for the distance.
         if lower.chars().count().abs_diff(letters) < limit {
             let distance = strsim::osa_distance(&word, &lower);
             if distance < limit {
@@ -25,7 +26,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     best.or(begins)
 }
 
-/// `; did you mean 'x'?`, or nothing.
+/// Formats `; did you mean 'x'?`, or an empty string.
 pub fn hint(nearest: Option<&str>) -> String {
     nearest.map_or_else(String::new, |nearest| {
         format!("; did you mean '{nearest}'?")

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The result of a test run: one of the four of V8's runners (`statusfile`), or SKIP.
+/// The result of running a test: one of V8's four outcomes (`statusfile`), or SKIP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Outcome {
     /// The judge accepted the output.
@@ -13,9 +13,10 @@ pub enum Outcome {
     Fail,
     /// The process crashed before its deadline, by the [rule](crate::CrashRule) of its suite.
     Crash,
-    /// The time limit expired.
+    /// The test timed out.
     Timeout,
-    /// The test ended without testing anything, and said so: neither a pass nor a failure. Never unexpected.
+    /// The test skipped itself at run time. This is neither a pass nor a failure, and is never
+    /// unexpected.
     Skip,
 }
 
@@ -40,7 +41,7 @@ impl Outcome {
         }
     }
 
-    /// The outcome that [`Self::as_str`] names so.
+    /// The inverse of [`Self::as_str`].
     pub fn named(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|one| one.as_str() == word)
     }
@@ -62,8 +63,8 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// The word of our own reports: that of the outcome, but XPASS for an unexpected pass, and XFAIL for every expected
-    /// failure.
+    /// Returns the label used in Flotilla's reports: the outcome's name, except XPASS for an
+    /// unexpected pass and XFAIL for a known failure.
     pub fn as_str(self) -> &'static str {
         match (self.outcome, self.as_expected) {
             (Outcome::Pass, false) => "XPASS",
@@ -74,7 +75,7 @@ impl Verdict {
         }
     }
 
-    /// The verdict that [`Self::as_str`] names so.
+    /// The inverse of [`Self::as_str`].
     pub fn named(word: &str) -> Option<Self> {
         let mut all = Outcome::ALL.into_iter().flat_map(|outcome| {
             [true, false].map(|as_expected| Self {

@@ -1,4 +1,4 @@
-//! What a finished process did.
+//! The exit status and captured output of a finished process.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -20,8 +20,8 @@ const SIGNAL_NAMES: &str = "SIGHUP SIGINT SIGQUIT SIGILL SIGTRAP SIGABRT SIGBUS 
 /// How the leader of the test's process group terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Exit {
-    /// The process exited with this code: 0 to 255 on Unix. Windows has 32 bits without a sign, of which the highest
-    /// makes this number negative.
+    /// The process exited with this code: 0 to 255 on Unix. Windows codes are unsigned 32-bit
+    /// values, so those with the top bit set are negative here.
     Code(i32),
     /// The process was terminated by this signal, numbered as on Linux.
     Signal(i32),
@@ -34,7 +34,8 @@ impl Default for Exit {
 }
 
 impl Exit {
-    /// Python's `returncode`: the code, or minus the signal's number. Reports use this form, as V8's do.
+    /// Python's `returncode`: the code, or minus the signal's number. Reports use this form, as
+    /// V8's do.
     pub fn returncode(self) -> i64 {
         match self {
             Self::Code(code) => code.cast_unsigned().into(),
@@ -42,7 +43,7 @@ impl Exit {
         }
     }
 
-    /// Returns the end by the signal with this name, such as `SIGSEGV`, if Linux has it.
+    /// Looks up a Linux signal by name, such as `SIGSEGV`.
     pub fn from_signal_name(name: &str) -> Option<Self> {
         let (number, _) = (1..)
             .zip(SIGNAL_NAMES.split(' '))
@@ -50,20 +51,42 @@ impl Exit {
         Some(Self::Signal(number))
     }
 
-    /// Whether the code is that of an exception on Windows, such as 0xC0000005 (V8 13.8 `objects/output.py`: HasCrashed;
-    /// Node has the same rule). Some are not among them, such as 0xC0000409, with which `abort` ends a process.
+    /// Whether the code is a Windows exception, such as 0xC0000005 (V8 13.8 `objects/output.py`:
+    /// HasCrashed; Node has the same rule). This excludes some codes, such as 0xC0000409, which
+    /// `abort` produces.
     pub fn is_exception(self) -> bool {
         matches!(self, Self::Code(code) if code < 0 && code & 0x3FFF_FF00 == 0)
     }
 
-    /// The name of the signal that ended the process, such as `SIGSEGV`; `None` for an exit code and for real-time
-    /// signals.
+    /// The name of the signal that killed the process, such as `SIGSEGV`. `None` for an exit code
+    /// or a real-time signal.
     pub fn signal_name(self) -> Option<&'static str> {
         let Self::Signal(signal) = self else {
             return None;
         };
         let index = usize::try_from(signal).ok()?.checked_sub(1)?;
         SIGNAL_NAMES.split(' ').nth(index)
+    }
+
+    /// Describes the exit as a standalone reason: `exited with code 1`, or
+    /// `killed by signal 11 (SIGSEGV)`.
+    pub fn description(self) -> String {
+        match self {
+            Self::Code(code @ ..0) => {
+                format!("exited with code {} [{code:08X}]", self.returncode())
+            }
+            Self::Code(code) => format!("exited with code {code}"),
+            Self::Signal(_) => format!("killed by {self}"),
+        }
+    }
+
+    /// Like [`description`](Self::description), but worded to follow a subject such as "the
+    /// engine": `exited with code 1`, or `was killed by signal 11 (SIGSEGV)`.
+    pub fn verb_phrase(self) -> String {
+        match self {
+            Self::Code(_) => self.description(),
+            Self::Signal(_) => format!("was {}", self.description()),
+        }
     }
 
     /// Whether it exited with code 0.
@@ -85,7 +108,8 @@ impl fmt::Display for Exit {
     }
 }
 
-/// One captured stream. Of a stream that is longer than the cap, the first and the last bytes are kept.
+/// One captured stream. If the stream exceeds the cap, its beginning and end are kept and the
+/// middle is cut.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Captured {
     /// The bytes kept; not necessarily UTF-8.
@@ -93,8 +117,8 @@ pub struct Captured {
     pub bytes: Vec<u8>,
     /// Number of bytes the process wrote; more than the length of `bytes` if some were cut.
     pub total: u64,
-    /// Number of bytes at the end of `bytes` that the process wrote last, after the cut. 0 if nothing was cut, or if
-    /// only the beginning was kept.
+    /// Number of bytes at the end of `bytes` that the process wrote last, after the cut. 0 if
+    /// nothing was cut, or if only the beginning was kept.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tail: usize,
 }
@@ -122,14 +146,16 @@ impl Captured {
             .split_at(self.bytes.len().saturating_sub(self.tail))
     }
 
-    /// Removes the last `count` bytes, as if the process had not written them. They must all come after the cut.
+    /// Removes the last `count` bytes, as if the process had not written them. They must all come
+    /// after the cut.
     pub fn remove_end(&mut self, count: usize) {
         self.bytes.truncate(self.bytes.len().saturating_sub(count));
         self.total = self.total.saturating_sub(count as u64);
         self.tail = self.tail.saturating_sub(count);
     }
 
-    /// Joins this stream and `next`. If this one was cut, only its beginning is kept, since a stream has one cut at most.
+    /// Joins this stream and `next`. If this one was cut, only its beginning is kept, since a
+    /// stream has one cut at most.
     #[must_use]
     pub fn followed_by(&self, next: &Self) -> Self {
         let total = self.total.saturating_add(next.total);
@@ -147,12 +173,14 @@ impl Captured {
         }
     }
 
-    /// Keeps at most `cap` bytes, the first and the last half of that, and frees the rest.
+    /// Truncates the stream to at most `cap` bytes, half from its start and half from its end, and
+    /// frees the rest.
     pub fn cut_to(&mut self, cap: usize) {
         if self.bytes.len() <= cap {
             return;
         }
-        // A stream that was cut before keeps its one cut: each end is taken from the part on its own side of it.
+        // A stream can only have one cut. If it was already cut, take the start from before that
+        // cut and the end from after it.
         let (head, tail) = if self.cut() == 0 {
             (&*self.bytes, &*self.bytes)
         } else {
@@ -168,7 +196,7 @@ impl Captured {
         };
     }
 
-    /// The text for users: UTF-8 with replacement characters, as V8 decodes it. A line says what was cut, and where.
+    /// Decodes the stream for display, lossily as V8 does. A note is inserted where bytes were cut.
     pub fn text(&self) -> Cow<'_, str> {
         if self.cut() == 0 {
             return String::from_utf8_lossy(&self.bytes);
@@ -188,46 +216,49 @@ impl Captured {
     }
 }
 
-/// The text in an output where bytes were cut.
+/// The note inserted in the output where bytes were cut.
 pub fn cut_note(bytes: u64) -> String {
     format!("... {bytes} bytes cut ...")
 }
 
 /// The result of running one test's process.
 ///
-/// The default is that of a process that exited at once with code 0 and printed nothing. Write
-/// `Output { exit, ..Output::default() }`, so that a new field concerns only those who fill or read it.
+/// The default represents a process that exited immediately with code 0 and printed nothing.
+/// Construct it as `Output { exit, ..Output::default() }`, so that adding a field only affects the
+/// code that uses it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Output {
     /// How the group's leader terminated.
     pub exit: Exit,
-    /// Whether the group was killed because the time limit had expired.
+    /// Whether the group was killed because it timed out.
     pub timed_out: bool,
     /// Standard output.
     pub stdout: Captured,
     /// Standard error.
     pub stderr: Captured,
-    /// From just before the spawn to the leader's end.
+    /// The time from just before the spawn until the leader exited.
     pub duration: Duration,
     /// The leader's peak memory use.
     pub memory: Memory,
-    /// Processes of the test that were still running when the leader had ended, except after a timeout. They were
-    /// killed. At most [`MAX_LEFT_BEHIND`] are listed.
+    /// The test's processes that were still running when the leader exited, and were then killed.
+    /// Not recorded after a timeout. At most [`MAX_LEFT_BEHIND`] are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_behind: Vec<LeftBehind>,
-    /// When the leader was spawned, by the clock of the machine that spawned it: never sent to another machine.
+    /// When the leader was spawned, by the clock of the machine that spawned it: never sent to
+    /// another machine.
     #[serde(skip)]
     pub started: Option<SystemTime>,
-    /// Whether it is that of an earlier run, from the action cache of `--remote`. Never taken from another machine.
+    /// Whether this output is from an earlier run, through the action cache of `--remote`. Never
+    /// accepted from another machine.
     #[serde(skip)]
     pub cached: bool,
     /// Whether the output is from a warm engine.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub warm: bool,
-    /// The results below the test, if its suite has any.
+    /// The subtest results, if the suite supports subtests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subtests: Option<Box<Subtests>>,
-    /// What was found out afterwards, if the process failed unexpectedly.
+    /// Extra information collected after an unexpected failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnosis: Option<Box<Diagnosis>>,
 }
@@ -238,7 +269,7 @@ pub const MAX_LEFT_BEHIND: usize = 8;
 /// A process that outlived its test. Formats as `sleep (pid 4711)`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftBehind {
-    /// The name that the system has for it: that of its program, cut to 15 bytes.
+    /// The process name: its program's name, truncated to 15 bytes.
     pub name: String,
     /// The process id on the machine where the test ran.
     pub pid: u32,
@@ -271,36 +302,39 @@ impl Memory {
 }
 
 impl Output {
-    /// The diagnosis, for adding to it.
+    /// Returns the diagnosis, creating an empty one if necessary.
     pub fn diagnosis_mut(&mut self) -> &mut Diagnosis {
         self.diagnosis.get_or_insert_default()
     }
 
-    /// Where the process crashed or hung, if that was looked into.
+    /// The stack traces of a crash or hang, if they were collected.
     pub fn stacks(&self) -> Option<&Stacks> {
         self.diagnosis.as_ref()?.stacks.as_ref()
     }
 
-    /// How the test does on the baseline, if it ran there.
+    /// The test's result on the baseline, if it ran there.
     pub fn comparison(&self) -> Option<Comparison> {
         self.diagnosis.as_ref()?.baseline
     }
 
-    /// Whether a shell or the loader has given up before the program began, so that the output says nothing about it.
-    pub fn shows_no_start(&self) -> bool {
-        // glibc's loader ends with exit code 1 if a library is too old.
+    /// Whether a wrapper shell or the dynamic loader failed before the program started, so the
+    /// output does not reflect the program.
+    pub fn failed_to_start(&self) -> bool {
+        // glibc's loader exits with the ordinary code 1 if a library is too old, so look for its
+        // message.
         let lacks_version = self.stderr.text().contains("' not found (required by ");
         lacks_version || matches!(self.exit, Exit::Code(126 | 127))
     }
 
-    /// The processes that the test left behind, as text: `sleep (pid 4711), sh (pid 4712)`. `None` if there were none.
+    /// The processes that the test left behind, as text: `sleep (pid 4711), sh (pid 4712)`. `None`
+    /// if there were none.
     pub fn leftovers(&self) -> Option<String> {
         let names: Vec<String> = self.left_behind.iter().map(ToString::to_string).collect();
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// Whether the test crashed: any signal except SIGABRT, or an exception on Windows (V8 `Output.HasCrashed`). A
-    /// test that timed out did not crash.
+    /// Whether the test crashed: any signal except SIGABRT, or an exception on Windows (V8
+    /// `Output.HasCrashed`). A test that timed out did not crash.
     pub fn crashed(&self) -> bool {
         let by_signal = matches!(self.exit, Exit::Signal(signal) if signal != SIGABRT);
         !self.timed_out && (by_signal || self.exit.is_exception())

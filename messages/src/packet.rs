@@ -1,11 +1,11 @@
 //! The signed work packet: a client's request that a peer run its tests, for one connection.
 //!
-//! A packet is signed although the link is authenticated, so that a peer's log can prove which key made a request. A packet
-//! is valid only on one connection (identified by that connection's exporter value), for one recipient and one tree.
-//! The time in a packet is informational and never checked.
+//! Although the link is already authenticated, a packet is signed so that a peer's log can prove
+//! which key made a request. A packet is only valid for one connection (identified by its TLS
+//! exporter value), one recipient and one tree. Its timestamp is informational and never checked.
 //!
-//! The bytes: the signer's Ed25519 public key (32), the signature (64), then the body, the CBOR form of
-//! [`WorkPacket`]. The signature covers the domain and the exact body.
+//! The encoding is the signer's Ed25519 public key (32 bytes), the signature (64 bytes), and then
+//! the body: a CBOR-encoded [`WorkPacket`]. The signature covers the domain and the exact body.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -20,7 +20,8 @@ use crate::untrusted::{NAME, SHORT, untrusted_text};
 use crate::wire::{CborError, from_cbor, to_cbor};
 use crate::{ExecSettings, Exit};
 
-/// Domain separation: prevents a packet's signature from being valid for anything else signed by the same key.
+/// Domain separation: prevents a packet's signature from being valid for anything else signed by
+/// the same key.
 const DOMAIN: &[u8] = b"flotilla work packet v1\0";
 const KEY_SIZE: usize = 32;
 const SIGNATURE_SIZE: usize = 64;
@@ -28,7 +29,7 @@ const SIGNATURE_SIZE: usize = 64;
 pub const MAX_BYTES: usize = 256 << 10;
 /// The maximum number of environment variables.
 pub const MAX_VARIABLES: usize = 1024;
-/// The maximum number of entries in each list about the engine.
+/// The maximum number of entries in each list of engine requirements.
 pub const MAX_NEEDS: usize = 256;
 
 /// A client's request to a peer.
@@ -45,17 +46,19 @@ pub struct WorkPacket {
     pub client_root: String,
     /// The engine that runs the tests.
     pub engine: Engine,
-    /// How the client asks for its tests to be executed. The peer grants [`ExecSettings::bounded_for_guest`].
+    /// The requested execution settings. The peer restricts them with
+    /// [`ExecSettings::bounded_for_guest`].
     pub exec: ExecSettings,
-    /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS, *_SYMBOLIZER_PATH, and
-    /// those requested by name. At most [`MAX_VARIABLES`].
+    /// Variables of the client's environment that tests see: LANG, LC_*, TZ, *SAN_OPTIONS,
+    /// *_SYMBOLIZER_PATH, and those requested by name. At most [`MAX_VARIABLES`].
     pub env: Vec<(String, String)>,
     /// Whether the peer may answer with [`WantAll`](crate::port::work::WorkMessage::WantAll).
     pub offers_all: bool,
-    /// The blobs against which the client can send differences. A peer looks at the first
+    /// The blobs that the client can use as bases for differences. A peer only considers the first
     /// [`MAX_BASES`](crate::inputs::MAX_BASES).
     pub bases: Vec<Base>,
-    /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a turn.
+    /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a
+    /// turn.
     pub tests: u64,
     /// When the packet was made, in seconds since 1970; informational.
     pub issued: u64,
@@ -77,17 +80,19 @@ pub struct Native {
     pub os: String,
     /// The architecture they are built for, as in [`std::env::consts::ARCH`].
     pub arch: String,
-    /// Versions they require of libraries that are not sent along.
+    /// The versions that they require of libraries that are not sent with them.
     pub versions: Vec<Version>,
-    /// The x86-64 level that they declare they need (x86-64-v2 is 2); 0: no requirement.
+    /// The x86-64 microarchitecture level that they require (2 for x86-64-v2), or 0 for none.
     pub level: u8,
-    /// Commands that must succeed before the first lease; the first word of each is a path below the root.
+    /// Commands that must succeed before the first lease. Each program is a path relative to the
+    /// root.
     pub probes: Vec<Vec<String>>,
-    /// What the engines that are scripts must answer.
+    /// Version checks for engines that are wrapper scripts.
     pub fingerprints: Vec<EngineFingerprint>,
-    /// Directories below the root with libraries that were sent along; searched before all others.
+    /// Directories under the root that contain libraries sent by the client. These are searched
+    /// first.
     pub libraries: Vec<String>,
-    /// Directories below the root whose content is outside the root on the client.
+    /// Directories under the root whose content is outside the root on the client.
     pub elsewhere: Vec<Elsewhere>,
 }
 
@@ -109,17 +114,18 @@ pub struct Elsewhere {
     pub path: String,
 }
 
-/// A command by which a peer checks that a script starts the same engine there as on the client.
+/// A command that a peer runs to check that a wrapper script starts the same engine as on the
+/// client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EngineFingerprint {
-    /// The command; its first word is a path below the root.
+    /// The command. Its program is a path relative to the root.
     pub argv: Vec<String>,
-    /// The answer on the client.
+    /// The command's result on the client.
     pub answer: VersionAnswer,
 }
 
 impl EngineFingerprint {
-    /// Describes how the answer on a peer differs; `None` if it is the same.
+    /// Describes how a peer's result differs from the client's. Returns `None` if they match.
     pub fn difference(&self, there: &VersionAnswer) -> Option<String> {
         let shown = |answer: &VersionAnswer| {
             format!(
@@ -130,7 +136,7 @@ impl EngineFingerprint {
         };
         (*there != self.answer).then(|| {
             format!(
-                "it has another engine: {} prints {} there, and {} on the runner's machine; install the same one there, or change fingerprint-args in runner.toml",
+                "it has a different engine: {} prints {} there, and {} on the runner's machine; install the same one there, or change fingerprint-args in runner.toml",
                 self.argv.join(" "),
                 shown(there),
                 shown(&self.answer)
@@ -139,20 +145,21 @@ impl EngineFingerprint {
     }
 }
 
-/// What an engine answers when it is asked for its version.
+/// The result of querying an engine's version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionAnswer {
-    /// How the command ended.
+    /// The exit status.
     pub exit: Exit,
-    /// What it printed, trimmed.
+    /// The output, trimmed.
     pub text: String,
 }
 
 impl VersionAnswer {
-    /// The most bytes that a usable answer has on each stream.
+    /// The maximum output size per stream, in bytes.
     pub const MAX_BYTES: usize = 16 << 10;
 
-    /// Standard error counts only if standard output is empty: it often has warnings about the machine, such as its locale.
+    /// Uses stderr only if stdout is empty, because stderr often contains machine-specific
+    /// warnings, such as about the locale.
     pub fn new(exit: Exit, stdout: &[u8], stderr: &[u8]) -> Self {
         let stream = if stdout.trim_ascii().is_empty() {
             stderr
@@ -165,7 +172,7 @@ impl VersionAnswer {
 }
 
 impl Native {
-    /// Programs for this machine's platform, without further requirements.
+    /// Programs for this machine's platform, with no other requirements.
     pub fn here() -> Self {
         Self {
             os: std::env::consts::OS.into(),
@@ -206,7 +213,7 @@ impl fmt::Display for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Builtin => f.write_str("the built-in shell"),
-            // From the client: it must not break a line of the log.
+            // These strings come from the client, so they must not be able to forge log lines.
             Self::Native(Native { os, arch, .. }) => {
                 write!(
                     f,
@@ -228,7 +235,7 @@ pub struct SignedPacket {
     pub content: WorkPacket,
 }
 
-/// Why bytes are not a packet.
+/// An error encoding or decoding a packet.
 #[derive(Debug, thiserror::Error)]
 pub enum PacketError {
     /// Truncated, or larger than [`MAX_BYTES`].
@@ -237,7 +244,7 @@ pub enum PacketError {
     /// The signer's key is invalid, or a weak one that anybody can sign for.
     #[error("a work packet of {0}")]
     Key(#[from] KeyError),
-    /// Altered in transit, or not signed by the key it names.
+    /// Altered in transit, or not signed by the issuer's key.
     #[error("a work packet with a wrong signature")]
     Signature,
     /// The signed bytes are not a [`WorkPacket`].
@@ -246,13 +253,13 @@ pub enum PacketError {
     /// Too many environment variables.
     #[error("a work packet with {0} variables, more than {MAX_VARIABLES}")]
     TooMany(usize),
-    /// A list about the engine is too long.
+    /// A list of engine requirements is too long.
     #[error("a work packet with {0} entries about the engine, more than {MAX_NEEDS}")]
     Needs(usize),
 }
 
 impl WorkPacket {
-    /// Creates a packet with the default settings that names no recipient, connection or tree yet.
+    /// Creates a packet with default settings and no recipient, connection or tree.
     pub fn new(engine: Engine) -> Self {
         Self {
             recipient: Fingerprint([0; 32]),
@@ -291,11 +298,12 @@ impl WorkPacket {
 }
 
 impl SignedPacket {
-    /// Reads a packet; the signature is verified before the body is parsed. The caller must check the recipient, the
-    /// exporter value, and that the issuer is the peer at the other end of the link.
+    /// Reads a packet; the signature is verified before the body is parsed. The caller must check
+    /// the recipient, the exporter value, and that the issuer is the peer at the other end of the
+    /// link.
     ///
     /// # Errors
-    /// [`PacketError`] for anything but the exact bytes signed by the key it names.
+    /// [`PacketError`] unless these are exactly the bytes that the issuer signed.
     pub fn open(bytes: &[u8]) -> Result<Self, PacketError> {
         let size = || PacketError::Size(bytes.len());
         if bytes.len() > MAX_BYTES {

@@ -1,19 +1,21 @@
-//! What people see when they pair two machines: the machines' names, and a code that they compare.
+//! The pairing protocol, in which a user establishes trust between two machines by comparing a code
+//! shown on both.
 //!
 //! ```text
 //!  one side                                 the other
 //!    |--- Commit(digest of its nonce) --->  |
 //!    |  <--- Commit(digest of its nonce) ---|
-//!    |--- Reveal(nonce) ----------------->  |   only once the other's commitment is there
+//!    |--- Reveal(nonce) ----------------->  |   only after receiving the other's commitment
 //!    |  <----------------- Reveal(nonce) ---|
 //!    |     both show the code: a digest of both keys and both nonces, as six digits
 //!    |--- Answer(yes) ------------------->  |   once a person has compared them
 //!    |  <------------------- Answer(yes) ---|
 //! ```
 //!
-//! A machine in the middle has another key than the two that want to meet, so the two see different codes unless it
-//! finds nonces that make them equal. It cannot search for such nonces: it has to commit to its own before it learns
-//! the others'. So it has one guess in a million each time. The links prove the keys; this module only has the digests.
+//! A man in the middle has a different key from the two machines, so they show different codes
+//! unless the attacker finds nonces that make them equal. It cannot search for such nonces, because
+//! it must commit to its own before it learns the others. That leaves it a one-in-a-million guess
+//! per attempt. The links authenticate the keys; this module only computes the digests.
 
 use std::fmt;
 
@@ -41,26 +43,29 @@ pub struct Commitment(#[serde(with = "serde_bytes")] pub [u8; 32]);
 #[serde(transparent)]
 pub struct PairingCode(pub u32);
 
-/// A message between two machines that are being paired. Each side sends one of each kind, in this order.
+/// A message between two machines that are being paired. Each side sends one of each kind, in this
+/// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PairingMessage {
     /// The sender's commitment.
     Commit(Commitment),
     /// The nonce that the sender has committed to.
     Reveal(Nonce),
-    /// Whether the person at the sender's machine says that both codes are equal.
+    /// Whether the user at the sender's machine confirmed that the codes match.
     Answer(bool),
 }
 
 impl Nonce {
-    /// The nonce with this number out of a series. Only someone who knows the random `seed` can compute any of them.
+    /// Derives the nonce with this sequence number. The nonces cannot be predicted without the
+    /// random `seed`.
     pub fn derive(seed: &[u8; 32], number: u64) -> Self {
         Self(digest(b"nonce", &[seed, &number.to_be_bytes()]))
     }
 }
 
 impl Commitment {
-    /// The commitment of the machine `by` to this nonce, towards the machine `to`. It is of no use to any other.
+    /// Creates the commitment to `nonce` from the machine `by` to the machine `to`. It cannot be
+    /// reused for other machines.
     pub fn new(by: &Fingerprint, to: &Fingerprint, nonce: &Nonce) -> Self {
         Self(digest(b"commitment", &[&by.0, &to.0, &nonce.0]))
     }
@@ -76,7 +81,7 @@ impl PairingCode {
         };
         let digest = digest(b"code", &[&low.0.0, &high.0.0, &low.1.0, &high.1.0]);
         let [a, b, c, d, e, f, g, h, ..] = digest;
-        // Below a million.
+        // The remainder is below a million, so the cast is lossless.
         Self((u64::from_be_bytes([a, b, c, d, e, f, g, h]) % CODES) as u32)
     }
 }
@@ -87,7 +92,8 @@ impl fmt::Display for PairingCode {
     }
 }
 
-/// A digest for this purpose only. All parts of one purpose have fixed sizes, so no two lists give the same bytes.
+/// Computes a domain-separated digest. For each `purpose`, all parts have fixed sizes, so the
+/// concatenation is unambiguous.
 fn digest(purpose: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = Sha256::new();
     hash.update(b"flotilla pairing v1\0");
@@ -99,25 +105,25 @@ fn digest(purpose: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     hash.finalize().into()
 }
 
-/// The size of a machine's name in bytes: that of the longest part of a host name between two dots.
+/// The size of a machine name in bytes, which is the maximum length of a DNS label.
 pub const NAME_SIZE: usize = 63;
 
-/// A machine's name, as the machine states it. Any machine may use any name, so it identifies nothing.
+/// A machine's self-reported name. Any machine can claim any name, so it is not an identity.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MachineName(#[serde(with = "serde_bytes")] [u8; NAME_SIZE]);
 
-/// The part of a datagram that is for users and for `peerd pair`.
+/// The part of a datagram that is shown to users and used by `peerd pair`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Label {
     /// The sender's name.
     pub name: MachineName,
-    /// Whether `peerd pair` runs there, so that another machine may be paired with it.
+    /// Whether the sender is running `peerd pair`, and so is available for pairing.
     pub pairing: bool,
 }
 
 impl MachineName {
-    /// This name, without what exceeds [`NAME_SIZE`].
+    /// Creates a name, truncated to [`NAME_SIZE`] bytes.
     pub fn new(name: &str) -> Self {
         let mut bytes = [0; NAME_SIZE];
         let mut end = name.len().min(NAME_SIZE);
@@ -128,17 +134,17 @@ impl MachineName {
         Self(bytes)
     }
 
-    /// The name with these bytes; shorter ones end with zeros.
+    /// Creates a name from zero-padded bytes.
     pub fn from_bytes(bytes: [u8; NAME_SIZE]) -> Self {
         Self(bytes)
     }
 
-    /// The name's bytes, filled up with zeros.
+    /// Returns the name as zero-padded bytes.
     pub fn to_bytes(self) -> [u8; NAME_SIZE] {
         self.0
     }
 
-    /// The name, fit to be shown; `None` if it is empty.
+    /// Returns the name sanitised for display, or `None` if it is empty.
     pub fn shown(&self) -> Option<String> {
         let length = self
             .0

@@ -1,17 +1,18 @@
-//! The progress of a run: counts, the tests that are running, and the data for its last lines. Updated with each event.
+//! Tracks the progress of a run: counts, running tests, and the data for the final summary. Updated
+//! with each event.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::{
-    CaseId, Event, EventKind, FlakyTest, Outcome, PeerNews, PeerPart, PeerShare, Place, RunEnd,
+    CaseId, Event, EventKind, FlakyTest, Outcome, PeerRole, PeerShare, PeerUpdate, Place, RunEnd,
     RunStats, RunStatus, RunningTest, Summary, TestReport,
 };
 
-/// A point in time by two clocks.
+/// A point in time, on both the monotonic and the wall clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
-    /// The monotonic clock, for differences.
+    /// The monotonic clock, for measuring durations.
     pub instant: Instant,
     /// The wall clock, for dates.
     pub at: SystemTime,
@@ -25,13 +26,13 @@ struct Running {
 }
 
 impl Running {
-    /// Whether the test has taken a third of its deadline.
+    /// Whether the test has used a third of its timeout.
     fn is_slow(&self, elapsed: Duration) -> bool {
         elapsed.saturating_sub(self.test.since) >= self.test.timeout / 3
     }
 }
 
-/// Creates the events of a run, and counts along.
+/// Creates a run's events, and keeps its statistics up to date.
 pub struct Progress {
     begun: Instant,
     stats: RunStats,
@@ -99,7 +100,7 @@ impl Progress {
                 self.running.remove(&report.test);
                 self.count(report);
             }
-            EventKind::Peer(news) => self.peer(news),
+            EventKind::Peer(update) => self.peer(update),
             EventKind::RunStarted(_)
             | EventKind::Stopping(_)
             | EventKind::Slow(_)
@@ -140,7 +141,8 @@ impl Progress {
         }
     }
 
-    /// Returns the tests that have taken a third of their deadlines since the last call, in the order of their starts.
+    /// Returns the tests that have become slow (used a third of their timeout) since the last call,
+    /// in start order.
     pub fn slow(&mut self, now: Instant) -> Vec<RunningTest> {
         let elapsed = self.elapsed(now);
         let slow = self
@@ -157,7 +159,8 @@ impl Progress {
         slow
     }
 
-    /// Returns the running tests with what they printed so far: `outputs` has that of tests on this machine.
+    /// Returns the running tests with their output so far. `outputs` contains the output of the
+    /// local tests.
     pub fn outputs(&self, outputs: Vec<(CaseId, Vec<u8>)>) -> Vec<(RunningTest, Option<Vec<u8>>)> {
         let mut outputs: BTreeMap<CaseId, Vec<u8>> = outputs.into_iter().collect();
         let mut output = |id, test: &RunningTest| match test.place {
@@ -170,7 +173,7 @@ impl Progress {
             .collect()
     }
 
-    /// Takes into account that the tests on this machine were paused for this long.
+    /// Adjusts the start times of local tests after they were paused for this long.
     pub fn resumed(&mut self, paused: Duration) {
         let here = self
             .running
@@ -181,7 +184,8 @@ impl Progress {
         }
     }
 
-    /// Takes into account that the executor of a running test is lost. `runs_on` is where the test still runs.
+    /// Records that a running test's executor was lost. `runs_on` is another place where the test
+    /// is still running, if any.
     pub fn left(&mut self, test: CaseId, runs_on: Option<Place>) {
         match runs_on {
             Some(place) => {
@@ -205,8 +209,8 @@ impl Progress {
         running
     }
 
-    /// Returns the end of the run: the summary, the tests without a verdict, and the flaky tests and peers recorded so
-    /// far.
+    /// Returns the end of the run: the summary, the tests without a verdict, and the flaky tests
+    /// and peers recorded so far.
     pub fn end(&mut self, summary: Summary, not_run: Vec<CaseId>) -> RunEnd {
         let flaky = std::mem::take(&mut self.flaky);
         let peers = std::mem::take(&mut self.peers);
@@ -242,7 +246,7 @@ impl Progress {
             } else if report.outcome == Outcome::Skip {
                 counts.skipped += 1;
             } else if report.verdict().is_failure() {
-                counts.failed_as_expected += 1;
+                counts.known_failures += 1;
             }
             return;
         }
@@ -256,25 +260,25 @@ impl Progress {
         }
     }
 
-    fn peer(&mut self, PeerNews { peer, part }: &PeerNews) {
+    fn peer(&mut self, PeerUpdate { peer, part }: &PeerUpdate) {
         let share = self.peers.entry(peer.clone());
         match part {
-            PeerPart::Idle { reason } => {
-                // A peer that was not asked has no share.
+            PeerRole::Idle { reason } => {
+                // Do not create an entry for a peer that was never invited.
                 share.and_modify(|share| {
                     if share.sent.is_none() {
                         share.out = Some(reason.clone());
                     }
                 });
             }
-            PeerPart::Asked => share.or_default().asked = true,
-            PeerPart::Joined { sent } => {
+            PeerRole::Asked => share.or_default().asked = true,
+            PeerRole::Joined { sent } => {
                 let share = share.or_default();
-                // The peer may have returned after it was out.
+                // The peer may be rejoining after it dropped out.
                 share.sent = Some(share.sent.unwrap_or_default() + *sent);
                 share.out = None;
             }
-            PeerPart::Out { reason } => share.or_default().out = Some(reason.clone()),
+            PeerRole::Out { reason } => share.or_default().out = Some(reason.clone()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The reason of a failure, as reports show it and group by it.
+//! Failure reasons, as reports display and group them.
 
 use std::fmt;
 
@@ -17,7 +17,8 @@ impl fmt::Display for SourceLine {
     }
 }
 
-/// Why a test failed, and where. Results carry it as text: `test/a.js:12: expected <1> found <2>`.
+/// Why a test failed, and where. Results store it as a string: `test/a.js:12: expected <1> found
+/// <2>`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
     /// The line of the assertion or error, if it is known.
@@ -27,7 +28,7 @@ pub struct Reason {
 }
 
 impl Reason {
-    /// Splits the text of a reason into its place and its message.
+    /// Splits a reason string into its location and message.
     pub fn parse(text: &str) -> Self {
         Self::parse_with_place(text).unwrap_or_else(|| Self {
             place: None,
@@ -38,7 +39,8 @@ impl Reason {
     fn parse_with_place(text: &str) -> Option<Self> {
         let (place, message) = text.split_once(": ")?;
         let (file, line) = place.rsplit_once(':')?;
-        // A sentence may contain a place too. Blanks are part of the name only if it begins like a path.
+        // An ordinary sentence may also contain a location, so only allow whitespace in the file
+        // name if it starts like a path.
         if let Some((first_word, _)) = file.split_once(char::is_whitespace)
             && !first_word.contains('/')
         {
@@ -54,12 +56,13 @@ impl Reason {
         })
     }
 
-    /// Returns what failures with one cause have in common: the first line of the message, without
-    /// paths, numbers and the values that were compared. Names stay, so that `"Temporal" is not defined` and
-    /// `"Atomics" is not defined` remain two causes.
+    /// Returns a key for grouping failures by cause: the first line of the message, without paths,
+    /// numbers or compared values. Names are kept, so `"Temporal" is not defined` and `"Atomics" is
+    /// not defined` remain distinct.
     pub fn cause(&self) -> String {
         let line = self.message.lines().next().unwrap_or_default();
-        // test262 puts each test's own words before those of the assertion.
+        // test262 puts a test-specific message before the assertion's. Drop it, so that failures of
+        // the same assertion are grouped.
         let line = match line.split_once("Test262Error: ") {
             Some((before, words)) => {
                 let assertion = words.find("Expected ").map_or(words, |at| &words[at..]);
@@ -75,8 +78,8 @@ impl Reason {
 const COMPARING_WORDS: &str = "actual after assert assertionerror be but deep ends equal equals err assertion error \
     expected fail failure false found got is line n of output samevalue stderr stdout strictly test the to true unexpected values";
 
-/// Whether a [cause](Reason::cause) says nothing without the values that were removed from it. Unrelated failures have such
-/// a text in common, so it must not group them.
+/// Whether a [cause](Reason::cause) is meaningless without the values that were removed. Unrelated
+/// failures share such causes, so they must not be grouped by them.
 pub fn is_vague(cause: &str) -> bool {
     let cause = cause.to_lowercase();
     let mut words = cause.split(|char: char| !char.is_alphabetic());
@@ -97,10 +100,10 @@ impl fmt::Display for Reason {
     }
 }
 
-/// The marks between which assertions print values.
+/// The delimiters that assertions print around values.
 const BRACKETS: [(char, char); 3] = [('"', '"'), ('<', '>'), ('«', '»')];
 
-/// Replaces each value in brackets or quotes by dots, unless it is a name or a token in quotes.
+/// Replaces each bracketed or quoted value with `...`, except for quoted names and tokens.
 fn without_values(mut text: &str) -> String {
     let is_comparison = text
         .split(' ')
@@ -108,7 +111,7 @@ fn without_values(mut text: &str) -> String {
         || text.starts_with("unexpected line ");
     let mut result = String::new();
     while let Some(next) = text.chars().next() {
-        // A `<` before a blank is an operator, as in `CHECK(a < b)`.
+        // A `<` followed by a space is an operator, as in `CHECK(a < b)`.
         let is_operator = next == '<' && text[1..].starts_with([' ', '=', '<']);
         result.push(next);
         text = &text[next.len_utf8()..];
@@ -136,7 +139,8 @@ fn find_unescaped(text: &str, wanted: char) -> Option<usize> {
     })
 }
 
-/// Replaces each path by `FILE`, and each number, address and UUID by `N`. Exit codes and signals are causes themselves.
+/// Replaces each path with `FILE`, and each number, address and UUID with `N`. Exit codes and
+/// signal numbers are kept, because they are the cause.
 fn without_numbers(text: &str) -> String {
     let mut words = Vec::new();
     let mut previous = "";
@@ -162,7 +166,7 @@ fn has_uuid(word: &str) -> bool {
     runs.any(|run| run.len() == 36 && run.matches('-').count() == 4)
 }
 
-/// Whether a word is a path, or the name of a file with a line.
+/// Whether a word is a path, or a file name with a line number.
 fn is_path(word: &str) -> bool {
     let (file, after) = word.rsplit_once(':').unwrap_or((word, ""));
     let has_line = file.contains('.') && after.starts_with(|char: char| char.is_ascii_digit());
@@ -189,7 +193,7 @@ mod tests {
             ("assert_equals: expected 1 but got 2", true),
             ("Expected a TypeError to be thrown", false),
             (r#"ReferenceError: "Temporal" is not defined"#, false),
-            ("ended with exit code 1", false),
+            ("exited with code 1", false),
         ] {
             assert_eq!(
                 is_vague(&Reason::parse(message).cause()),
@@ -247,7 +251,7 @@ mod tests {
                 "cannot open FILE at N FILE",
             ),
             ("bad token=a3078534-b840-4c1d-9e2f-0123456789ab", "bad N"),
-            ("ended with exit code 3\nmore", "ended with exit code 3"),
+            ("exited with code 3\nmore", "exited with code 3"),
         ];
         for (text, cause) in cases {
             assert_eq!(Reason::parse(text).cause(), cause);

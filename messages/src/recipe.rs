@@ -1,7 +1,9 @@
-//! Files put together where a test runs: from a harness, directives and the test's own source.
+//! Recipes for files that are generated where a test runs, from a harness, directives and the
+//! test's source.
 //!
-//! A recipe lists files of the tree and the text between them; the executor reads and joins them. A peer therefore
-//! needs only the files of the tree, and no machine has to keep a combined copy of every test.
+//! A recipe lists files of the tree and the text between them; the executor reads and joins them. A
+//! peer therefore needs only the files of the tree, and no machine has to keep a combined copy of
+//! every test.
 
 use std::borrow::Cow;
 use std::io;
@@ -14,11 +16,12 @@ use serde::{Deserialize, Serialize};
 pub struct Recipe {
     /// The file's parts, in order, concatenated without separators.
     pub parts: Vec<Part>,
-    /// The parts of the harness file at [`harness_path`], which the shell reads first; `None` if there is no such
-    /// file, and it may be empty. Being a file of its own keeps the test's directives from applying to the harness.
+    /// The parts of the harness file at [`harness_path`], which the shell loads first. May be
+    /// empty; `None` means there is no such file. Using a separate file stops the test's directives
+    /// from applying to the harness.
     pub harness: Option<Vec<Part>>,
-    /// Files of the tree that must be present under their own names in the directory of the file, because the test
-    /// imports them. Paths below the root.
+    /// Files that the test imports, which must be placed next to the generated file under their
+    /// original names. Paths are relative to the root.
     pub beside: Vec<String>,
 }
 
@@ -31,12 +34,13 @@ pub enum Part {
     File(String),
     /// The bytes of a file below the root, escaped for a double-quoted JavaScript string.
     QuotedFile(String),
-    /// The absolute path of a file below the root on the machine that runs the test, escaped for a double-quoted
-    /// JavaScript string.
+    /// The absolute path of a file below the root on the machine that runs the test, escaped for a
+    /// double-quoted JavaScript string.
     QuotedPath(String),
 }
 
-/// A file of a recipe cannot be read. Reads well after "cannot put the test together: ".
+/// An error reading one of a recipe's files. The caller is expected to add that the test cannot be
+/// assembled.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot read {}: {source}", .path.display())]
 pub struct RecipeError {
@@ -52,7 +56,8 @@ impl Recipe {
         self.parts.iter().chain(self.harness.iter().flatten())
     }
 
-    /// The bytes of the file and of its harness file on a machine with this root. `read` reads files.
+    /// The bytes of the file and of its harness file on a machine with this root. `read` reads
+    /// files.
     ///
     /// # Errors
     /// The first file that cannot be read.
@@ -72,8 +77,9 @@ impl Recipe {
         })
     }
 
-    /// The file of the tree that has this line of the file, or of its harness file with `in_harness`, and the line's number
-    /// there. Lines count from 1. `None` if the line is the recipe's own text, or a file cannot be read.
+    /// Maps a line of the generated file (or of its harness file, with `in_harness`) back to a file
+    /// and line in the tree. Lines are 1-based. Returns `None` if the line is literal text from the
+    /// recipe, or if a file cannot be read.
     pub fn origin(
         &self,
         in_harness: bool,
@@ -87,14 +93,14 @@ impl Recipe {
         } else {
             &self.parts
         };
-        // `first` is the line of the assembled file on which the next part begins. Quoted parts have their line ends
-        // escaped, so they add no lines.
+        // `first` is the line of the assembled file on which the next part begins. Quoted parts
+        // have their line ends escaped, so they add no lines.
         let mut first = 1;
         for part in parts {
             let lines = match part {
                 Part::Text(text) => ends(text.as_bytes()),
                 Part::File(path) => {
-                    // The origin only improves a message: without the file, the caller shows the line as it is.
+                    // Best-effort: if the file cannot be read, the caller shows the unmapped line.
                     let bytes = read(&root.join(path)).ok()?;
                     let lines = ends(&bytes);
                     let last = first + lines - usize::from(bytes.ends_with(b"\n"));
@@ -110,7 +116,7 @@ impl Recipe {
         None
     }
 
-    /// The last file of the tree in the file: the test itself.
+    /// Returns the last file that the parts reference, which is the test itself.
     pub fn test_file(&self) -> Option<&str> {
         self.parts.iter().rev().find_map(|part| match part {
             Part::File(path) | Part::QuotedFile(path) | Part::QuotedPath(path) => {
@@ -158,9 +164,9 @@ fn join(
     Ok(bytes)
 }
 
-/// Escapes bytes for a double-quoted JavaScript string. Bytes that are not UTF-8 are unchanged, so an engine reads
-/// them as it would in a file. U+2028 and U+2029 are escaped because they end lines in string literals of old
-/// engines.
+/// Escapes bytes for a double-quoted JavaScript string. Bytes that are not UTF-8 are unchanged, so
+/// an engine reads them as it would in a file. U+2028 and U+2029 are escaped because they end lines
+/// in string literals of old engines.
 pub fn quoted(bytes: &[u8]) -> Cow<'_, [u8]> {
     let special = |&b: &u8| b < 0x20 || b == b'"' || b == b'\\' || b == 0xe2;
     let Some(first) = bytes.iter().position(special) else {

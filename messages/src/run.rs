@@ -1,4 +1,5 @@
-//! A run as a whole: what it is about to do ([`RunHeader`]), how far it is ([`RunStats`]), and how it ended ([`RunEnd`]).
+//! Types that describe a whole run: its plan ([`RunHeader`]), its progress ([`RunStats`]) and its
+//! result ([`RunEnd`]).
 //!
 //! The exit code and the colour of every report follow from one value, the [`Conclusion`].
 
@@ -19,17 +20,17 @@ use crate::place::Place;
 pub struct RunHeader {
     /// The builds under test, in the order of the command line.
     pub builds: Vec<BuildHeader>,
-    /// How often each test runs; `None`: once.
+    /// How many times each test runs; `None`: once.
     pub rounds: Option<Rounds>,
     /// The seed of the tests' random order, with `--shuffle`.
     pub shuffle: Option<u32>,
-    /// The word that TESTS consists of, if it selects the tests whose names contain it.
+    /// The TESTS argument, if it is a single substring that selects tests by name.
     pub name_part: Option<String>,
     /// The numbers of tests by expected outcome, with `--report`.
     pub forecast: Option<Forecast>,
-    /// Messages about expectations without effect, with `--warn-unused`.
+    /// Warnings about unused expectations, with `--warn-unused`.
     pub unused_rules: Vec<String>,
-    /// Why all tests run on this machine, if no peer can be asked.
+    /// Why all tests run locally, if peers cannot be used.
     pub local_only: Option<String>,
 }
 
@@ -40,9 +41,11 @@ pub struct BuildHeader {
     pub build_dir: Option<PathBuf>,
     /// The build's options, as V8's runner prints them.
     pub detected: Vec<String>,
-    /// The architecture and mode, such as `x64.release`; `None` where they mean nothing, as in trees that are not V8's.
+    /// The architecture and mode, such as `x64.release`. `None` where they do not apply, such as
+    /// outside V8.
     pub product: Option<String>,
-    /// The programs that run the tests, separated by commas: paths relative to the root, or `built-in shell`.
+    /// The programs that run the tests, separated by commas: paths relative to the root, or
+    /// `built-in shell`.
     pub engine: String,
     /// The selected variants, in the order they run.
     pub variants: Vec<String>,
@@ -50,12 +53,12 @@ pub struct BuildHeader {
     pub rules: Option<String>,
 }
 
-/// How often each test runs.
+/// How many times each test runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rounds {
-    /// The number of runs of each test; `None`: until the run is ended.
+    /// The number of times each test runs. `None` repeats until the run is stopped.
     pub count: Option<u32>,
-    /// Whether each round has another seed.
+    /// Whether each round uses a different seed.
     pub seeds: bool,
 }
 
@@ -66,7 +69,7 @@ pub struct Forecast {
     pub total: u64,
     /// Tests that status files skip.
     pub skipped: u64,
-    /// Tests that cannot run, because their case cannot be made.
+    /// Tests that cannot run because their case cannot be built.
     pub unrunnable: u64,
     /// Tests expected only to pass.
     pub pass: u64,
@@ -92,7 +95,7 @@ impl Forecast {
     }
 }
 
-/// The reason why a run ends before its last test.
+/// Why a run stopped early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StopReason {
     /// SIGINT, Ctrl-C.
@@ -103,19 +106,22 @@ pub enum StopReason {
     TooManyFailures(u64),
     /// `--total-timeout-sec` has passed.
     TotalTimeout,
-    /// The run cannot go on: listing failed, or no executor is left.
+    /// The run cannot continue, because listing failed or no executor is left.
     Broken,
-    /// Only tests are left that no executor can finish: [`RunEnd::infra_errors`](crate::RunEnd::infra_errors).
+    /// The only remaining tests are those that no executor can finish:
+    /// [`RunEnd::infra_errors`](crate::RunEnd::infra_errors).
     Infrastructure,
-    /// A file of an engine has other content than when the run began.
+    /// One of the engine's files changed during the run.
     EngineChanged,
-    /// A peer has turned out to give wrong results, and some of them had counted. No verdict of the run can be relied on.
+    /// A peer was found to return wrong results after some had been accepted, so none of the run's
+    /// verdicts can be trusted.
     WrongResults,
-    /// `--rerun-failed` has found that no test failed. That is no fault.
+    /// `--rerun-failed` found no failed tests. This is not an error.
     NothingToRerun,
-    /// The time ran out in a run that only repeats one in which every test has passed. That is no fault.
+    /// Time ran out in a run that only repeats one in which every test passed. This is not an
+    /// error.
     NoTimeLeft,
-    /// An error came before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
+    /// An error occurred before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
     CouldNotStart {
         /// The exit code for that error.
         exit_code: ExitCode,
@@ -123,7 +129,7 @@ pub enum StopReason {
 }
 
 impl StopReason {
-    /// Returns the exit code of a command that ends because of this signal, without a conclusion of tests.
+    /// Returns the exit code for a command that is stopped by this signal and has no test results.
     pub fn signal_exit_code(self) -> ExitCode {
         if self == Self::Interrupted {
             ExitCode::Interrupted
@@ -133,14 +139,14 @@ impl StopReason {
     }
 }
 
-/// Formats a few words for the summary and for reports: `stopped after 100 failures: --max-fail`.
+/// Formats a short phrase for the summary and reports: `stopped after 100 failures: --max-fail`.
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Interrupted => "interrupted",
             Self::Terminated => "terminated",
             Self::TotalTimeout => "total timeout: --total-timeout-sec",
-            // The option is not named: --until-fail stops there as well.
+            // Do not mention the option, because --until-fail also stops here.
             Self::TooManyFailures(1) => "stopped after the first failure",
             Self::TooManyFailures(count) => {
                 return write!(f, "stopped after {count} failures: --max-fail");
@@ -159,31 +165,34 @@ impl fmt::Display for StopReason {
 /// The numbers of tests by verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Tests with an expected outcome, at once or in a rerun.
+    /// Tests with an expected outcome, on the first attempt or a rerun.
     pub expected: u64,
-    /// Those of `expected` that needed a rerun.
+    /// The subset of `expected` that needed a rerun.
     pub flaky: u64,
-    /// Those of `flaky` that [make the run fail](crate::TestReport::fails_as_flaky).
+    /// The subset of `flaky` that [fail the run](crate::TestReport::fails_as_flaky).
     pub flaky_failures: u64,
-    /// Those of `expected` that failed, crashed or timed out, without the flaky ones.
-    pub failed_as_expected: u64,
-    /// Those of `expected` that skipped themselves ([`Outcome::Skip`]).
+    /// Known failures: the subset of `expected` that failed, crashed or timed out, excluding flaky
+    /// tests.
+    pub known_failures: u64,
+    /// The subset of `expected` that skipped themselves ([`Outcome::Skip`]).
     pub skipped: u64,
     /// Tests, with any outcome, that left processes behind.
     pub leaked: u64,
-    /// Those of `expected` that did not run, because they passed in an earlier run with the same inputs.
+    /// The subset of `expected` that did not run, because they passed in an earlier run with the
+    /// same inputs.
     pub cached: u64,
-    /// Those of `expected` that ran in a warm engine, and did not run in a process of their own.
+    /// The subset of `expected` that ran only in a warm engine.
     pub warm: u64,
     /// Tests with an unexpected outcome of any kind.
     pub unexpected: u64,
-    /// Those of `unexpected` that crashed.
+    /// The subset of `unexpected` that crashed.
     pub crashed: u64,
-    /// Those of `unexpected` that timed out.
+    /// The subset of `unexpected` that timed out.
     pub timed_out: u64,
-    /// Those of `unexpected` that passed.
+    /// The subset of `unexpected` that passed.
     pub passed_unexpectedly: u64,
-    /// Those of `unexpected` to which a rule may apply that the runner does not understand.
+    /// The subset of `unexpected` that may be covered by a rule that the runner does not
+    /// understand.
     pub doubtful: u64,
     /// Tests without a verdict that no executor could finish. Counted at the end of the run.
     pub infra_errors: u64,
@@ -195,13 +204,13 @@ impl Counts {
         self.expected + self.unexpected
     }
 
-    /// The number of tests that passed at once, as expected.
+    /// The number of tests that passed as expected on the first attempt.
     pub fn passed(&self) -> u64 {
         self.expected
-            .saturating_sub(self.flaky + self.failed_as_expected + self.skipped)
+            .saturating_sub(self.flaky + self.known_failures + self.skipped)
     }
 
-    /// The number of tests that failed, crashed or timed out although that was not expected.
+    /// The number of tests that failed, crashed or timed out unexpectedly.
     pub fn failed(&self) -> u64 {
         self.unexpected.saturating_sub(self.passed_unexpectedly)
     }
@@ -221,7 +230,8 @@ pub struct RunStats {
 }
 
 impl RunStats {
-    /// The percentage of listed tests that have a verdict, rounded down; 0 if no tests are listed yet.
+    /// The percentage of listed tests that have a verdict, rounded down; 0 if no tests are listed
+    /// yet.
     pub fn percent(&self) -> u64 {
         let finished = self.counts.finished();
         (finished * 100)
@@ -248,25 +258,26 @@ pub struct RunStatus {
 /// A test that is running.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningTest {
-    /// The test's names.
+    /// The test's name.
     pub name: TestName,
     /// Where it runs.
     pub place: Place,
-    /// The time between the run's start and its own.
+    /// When the test started, relative to the start of the run.
     pub since: Duration,
-    /// The test's time limit, counted from its start.
+    /// The test's timeout, measured from its start.
     pub timeout: Duration,
 }
 
-/// What the user asked to see, by a key, while the run goes on.
+/// Information that the user requested with a key press during the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Asked {
     /// The counts so far.
     Counts,
-    /// The running tests, in the order of their starts. Each has the last part of what it printed so far, with both
-    /// streams in the order in which they were read; `None` if it runs on a peer, which sends output only at the end.
+    /// The running tests in start order, each with the tail of its output so far (both streams,
+    /// interleaved as they were read). The output is `None` for a test on a peer, which only sends
+    /// it at the end.
     Running(Vec<(RunningTest, Option<Vec<u8>>)>),
-    /// The keys that do something.
+    /// The list of key bindings.
     Keys,
 }
 
@@ -275,23 +286,26 @@ pub enum Asked {
 pub struct Summary {
     /// The tests that have a verdict.
     pub counts: Counts,
-    /// The number of tests that were skipped: [those that did not run](crate::Cases::skipped), and those that
-    /// [skipped themselves](Counts::skipped).
+    /// The number of tests that were skipped: [those that did not run](crate::Cases::skipped), and
+    /// those that [skipped themselves](Counts::skipped).
     pub skipped: u64,
     /// The number of listed tests without a verdict, because the run ended early.
     pub not_run: u64,
-    /// Whether all tests were listed; if not, `not_run` lacks the tests that were never listed.
+    /// Whether all tests were listed. If not, `not_run` excludes the tests that were never listed.
     pub listing_complete: bool,
     /// The reason why the run ended early, if it did.
     pub stopped: Option<StopReason>,
-    /// The time from the run's start to its last verdict, or to its end if it ended early or without a verdict.
+    /// The time from the run's start to its last verdict, or to its end if it ended early or
+    /// without a verdict.
     pub elapsed: Duration,
-    /// Whether the run fails if `--total-timeout-sec` cuts tests off. V8's own runner ignores them.
+    /// Whether the run fails if `--total-timeout-sec` prevents tests from finishing. V8's upstream
+    /// runner ignores those tests.
     pub timeout_fails: bool,
 }
 
 impl Summary {
-    /// Returns the summary that decides the conclusion. If the run [is accepted](RunEnd::is_accepted), all its results are expected.
+    /// Returns the summary from which the conclusion is computed. If the run [is
+    /// accepted](RunEnd::is_accepted), all its results are counted as expected.
     #[must_use]
     pub fn accepting(mut self, is_accepted: bool) -> Self {
         if is_accepted {
@@ -308,8 +322,8 @@ impl Summary {
         self.not_run > 0 || !self.listing_complete
     }
 
-    /// Formats the number of tests without a verdict, with the reason: `5 not run (interrupted)`; `None` if the run did
-    /// not end early.
+    /// Formats the number of tests without a verdict, with the reason: `5 not run (interrupted)`;
+    /// `None` if the run did not end early.
     pub fn not_run_text(&self) -> Option<String> {
         let reason = self.stopped?;
         let errors = self.counts.infra_errors;
@@ -332,40 +346,42 @@ impl Summary {
     }
 }
 
-/// The end of a run, with the data for its last lines.
+/// The end of a run, with the data for the final summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunEnd {
     /// The result.
     pub summary: Summary,
-    /// The listed tests without a verdict, in the order of the listing: [`Summary::not_run`] of them.
+    /// The listed tests without a verdict, in the order of the listing: [`Summary::not_run`] of
+    /// them.
     pub not_run: Vec<CaseId>,
-    /// Those of `not_run` that no executor could finish.
+    /// The subset of `not_run` that no executor could finish.
     pub infra_errors: Vec<InfraError>,
     /// The tests that were flaky, in the order of their verdicts.
     pub flaky: Vec<FlakyTest>,
     /// Each peer's share, by the peer's name.
     pub peers: BTreeMap<String, PeerShare>,
-    /// What broke the run off, if that is known.
+    /// The error that aborted the run, if known.
     pub cause: Option<String>,
-    /// What the run left out of the selected tests and of its reports.
+    /// Selected tests and requested reports that are missing from the run.
     pub omissions: Vec<Omission>,
-    /// Whether `--write-expectations` or `--update` has recorded every unexpected result, so that none counts against the run.
+    /// Whether `--write-expectations` or `--update` recorded every unexpected result, so that none
+    /// of them fails the run.
     pub is_accepted: bool,
 }
 
 impl RunEnd {
-    /// Returns what the run amounts to.
+    /// Returns the overall result of the run.
     pub fn conclusion(&self) -> Conclusion {
         let summary = self.summary.accepting(self.is_accepted);
         Conclusion::new(&summary, self.cause.as_deref(), &self.omissions)
     }
 
-    /// Whether some verdicts of the run are wrong, so that none may be kept.
+    /// Whether some of the run's verdicts are wrong, in which case none may be stored.
     pub fn is_invalid(&self) -> bool {
         self.summary.stopped == Some(StopReason::WrongResults)
     }
 
-    /// Returns why no executor could finish this test, if that is so.
+    /// Returns why no executor could finish this test, if it is an infrastructure error.
     pub fn infra_error(&self, test: CaseId) -> Option<&str> {
         self.infra_errors
             .iter()
@@ -373,7 +389,7 @@ impl RunEnd {
             .map(|error| error.reason.as_str())
     }
 
-    /// The end of a run that broke off at this progress, before it could end in order.
+    /// The end of a run that was aborted with these statistics, before it could shut down cleanly.
     pub fn broken(stats: RunStats, elapsed: Duration, cause: String) -> Self {
         let summary = Summary {
             counts: stats.counts,
@@ -390,7 +406,8 @@ impl RunEnd {
         }
     }
 
-    /// The end of a run that stopped for this reason before its tests were listed. `cause` is the error, if there was one.
+    /// The end of a run that stopped for this reason before its tests were listed. `cause` is the
+    /// error, if there was one.
     pub fn unstarted(stopped: StopReason, elapsed: Duration, cause: Option<String>) -> Self {
         let summary = Summary {
             counts: Counts::default(),
@@ -427,14 +444,14 @@ impl RunEnd {
 pub struct InfraError {
     /// The test's number.
     pub test: CaseId,
-    /// What happened; reads well after the test's name and a colon.
+    /// What happened. Worded to follow the test's name and a colon.
     pub reason: String,
 }
 
 /// A test whose outcome was first unexpected, then expected in a rerun.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FlakyTest {
-    /// The test's names.
+    /// The test's name.
     pub name: TestName,
     /// The outcome and the place of each attempt that counts, in order.
     pub attempts: Vec<(Outcome, Place)>,
@@ -445,29 +462,30 @@ pub struct FlakyTest {
 pub struct PeerShare {
     /// The number of tests whose verdict comes from this peer.
     pub tests: u64,
-    /// Whether it was asked to join. Short runs end before they ask peers.
+    /// Whether the peer was invited to join. Short runs finish before inviting peers.
     pub asked: bool,
     /// Size of the packs that it was sent before it joined, in bytes; `None` if it never joined.
     pub sent: Option<u64>,
-    /// The reason why it ran no tests, or no further tests; reads well after "NAME was not used: ".
+    /// Why the peer ran no tests, or stopped running them. Worded to follow "NAME was not used: ".
     pub out: Option<String>,
 }
 
-/// The exit code of `runner` or `peerd`. The numbers are those of V8's runner; of two codes, the greater one prevails.
+/// The exit code of `runner` or `peerd`. The numbers match V8's runner. When two codes apply, the
+/// greater one wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "u8", into = "u8")]
 pub enum ExitCode {
-    /// 0: the command has succeeded.
+    /// 0: the command succeeded.
     Success,
-    /// 1: tests failed or were left out, or a command was refused.
+    /// 1: tests failed or were omitted, or a command was rejected.
     Failed,
-    /// 2: an option is wrong, or no test ran.
+    /// 2: an option is invalid, or no test ran.
     Usage,
-    /// 3: the user has interrupted the command.
+    /// 3: the user interrupted the command.
     Interrupted,
     /// 4: the command was terminated.
     Terminated,
-    /// 5: the tree or a machine is at fault, or a report could not be written.
+    /// 5: there is a problem with the checkout or a machine, or a report could not be written.
     Broken,
     /// A greater number, from the log of a newer runner.
     Unknown(u8),
@@ -501,29 +519,29 @@ impl From<u8> for ExitCode {
     }
 }
 
-/// Tests compare with the numbers, which are what users rely on.
+/// Lets tests compare against the numeric codes, which are what users rely on.
 impl PartialEq<u8> for ExitCode {
     fn eq(&self, number: &u8) -> bool {
         u8::from(*self) == *number
     }
 }
 
-/// How a run ended, in one word.
+/// The overall status of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RunOutcome {
     /// Every selected test has a verdict, and none counts as a failure.
     Passed,
-    /// Tests count as failures. If they ended the run early, it has [gaps](Conclusion::gaps) as well.
+    /// Some tests failed. If that stopped the run early, it also has [gaps](Conclusion::gaps).
     Failed,
-    /// The run says too little to pass: it was cut short, left suites out, or had no test.
+    /// The run cannot be considered a pass: it was cut short, omitted suites, or had no tests.
     Incomplete,
-    /// An error came before the first test.
+    /// An error occurred before the first test.
     CouldNotStart,
 }
 
 impl RunOutcome {
-    /// The word that reports for programs have.
+    /// The identifier used in machine-readable reports.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Passed => "passed",
@@ -534,33 +552,37 @@ impl RunOutcome {
     }
 }
 
-/// What a run was asked for and lacks: tests that were never listed, such as those of a suite that is refused, or a report
-/// that could not be written.
+/// Something that was requested but is missing from a run: tests that were never listed, such as
+/// those of a rejected suite, or a report that could not be written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Omission {
-    /// What is left out, and why.
+    /// What is missing, and why.
     pub reason: String,
-    /// The lowest exit code of a run that leaves it out.
+    /// The minimum exit code of a run with this omission.
     pub exit_code: ExitCode,
 }
 
-/// What a run amounts to. No report decides for itself whether a run is green: each shows this.
+/// The overall result of a run. Every report shows this, rather than deciding for itself whether
+/// the run passed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conclusion {
     /// How the run ended.
     pub status: RunOutcome,
     /// The exit code of the process.
     ///
-    /// An incomplete run has 0 only if the total timeout ended it, and [`Summary::timeout_fails`] is not set.
+    /// An incomplete run only exits with code 0 if the total timeout stopped it and
+    /// [`Summary::timeout_fails`] is not set.
     pub exit_code: ExitCode,
-    /// What counts against the engine: `2 tests failed`.
+    /// Descriptions of the test failures: `2 tests failed`.
     pub failures: Vec<String>,
-    /// Why the run says less than it was asked to: `5 not run (interrupted)`. Empty if the run is complete.
+    /// The reasons why the run is incomplete: `5 not run (interrupted)`. Empty if the run is
+    /// complete.
     pub gaps: Vec<String>,
 }
 
 impl Conclusion {
-    /// Concludes from the result of a run, the error that broke it off if there was one, and what it left out.
+    /// Computes the conclusion from a run's summary, the error that aborted it (if any), and its
+    /// omissions.
     pub fn new(summary: &Summary, cause: Option<&str>, omissions: &[Omission]) -> Self {
         let failures = failures(summary);
         let mut gaps = Vec::from_iter(early_end(summary, cause));
@@ -573,8 +595,9 @@ impl Conclusion {
             gaps.push("no test ran".into());
         }
 
-        // An omission can only raise the exit code. The status then follows from the code, so that no report is green
-        // beside a code that is not 0: failures name the run only if nothing graver, such as an interrupt, ended it.
+        // An omission can only raise the exit code. Derive the status from the code, so that no
+        // report shows a pass alongside a non-zero code. The status is `Failed` only if nothing
+        // more severe, such as an interrupt, stopped the run.
         let tests_code = exit_code(summary, !failures.is_empty());
         let exit_code = omissions
             .iter()
@@ -597,17 +620,17 @@ impl Conclusion {
         }
     }
 
-    /// Whether a report may be green.
+    /// Whether the run passed.
     pub fn is_passed(&self) -> bool {
         self.status == RunOutcome::Passed
     }
 
-    /// Returns all gaps as one text; `None` if the run is complete.
+    /// Returns the reasons why the run is incomplete as one string, or `None` if it is complete.
     pub fn incomplete_because(&self) -> Option<String> {
         (!self.gaps.is_empty()).then(|| self.gaps.join("; "))
     }
 
-    /// Returns all failures and gaps as one text.
+    /// Returns the failures and the reasons why the run is incomplete, as one string.
     pub fn reasons(&self) -> String {
         [&self.failures[..], &self.gaps].concat().join("; ")
     }
@@ -623,7 +646,8 @@ impl Conclusion {
     }
 }
 
-/// Formats the headline with all reasons: `The run is incomplete: 1 test failed; 5 not run (interrupted)`.
+/// Formats the headline with all reasons: `The run is incomplete: 1 test failed; 5 not run
+/// (interrupted)`.
 impl fmt::Display for Conclusion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.headline())?;
@@ -652,7 +676,8 @@ fn failures(summary: &Summary) -> Vec<String> {
     kinds.into_iter().filter_map(phrase).collect()
 }
 
-/// Describes an early end, unless it cost nothing: a limit may be reached with the very last test.
+/// Describes an early stop, unless no tests were affected: a limit may be reached on the very last
+/// test.
 fn early_end(summary: &Summary, cause: Option<&str>) -> Option<String> {
     match summary.stopped? {
         StopReason::TooManyFailures(_) | StopReason::TotalTimeout if !summary.is_partial() => None,
@@ -667,8 +692,8 @@ fn early_end(summary: &Summary, cause: Option<&str>) -> Option<String> {
 
 /// Returns the exit code of a run without omissions.
 fn exit_code(summary: &Summary, has_failures: bool) -> ExitCode {
-    // The first arm that applies counts. A run that could not do its work says so even if tests have failed too, because
-    // its list of failures is not complete.
+    // The order of the arms matters. A run that could not finish its work reports that even if
+    // tests also failed, because its list of failures is incomplete.
     match summary.stopped {
         Some(StopReason::CouldNotStart { exit_code }) => exit_code,
         Some(StopReason::Interrupted) => ExitCode::Interrupted,

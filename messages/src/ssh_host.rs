@@ -1,16 +1,18 @@
-//! A machine as `--ssh` names it. The configuration is read on all systems, also where ssh is not used.
+//! Parses the hosts given to `--ssh`. This is available on all systems, because the configuration
+//! is read even where ssh is not used.
 
 use std::num::NonZeroU16;
 use std::str::FromStr;
 
-/// A host for ssh, written `[USER@]HOST[:PORT][*JOBS]`. An IPv6 address needs brackets if a port follows.
+/// A host for ssh, written `[USER@]HOST[:PORT][*JOBS]`. An IPv6 address needs brackets if a port
+/// follows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SshHost {
-    /// `[USER@]HOST`, as ssh takes it.
+    /// `[USER@]HOST`, as passed to ssh.
     pub destination: String,
-    /// `None`: as ssh is configured.
+    /// The port. `None` uses ssh's configuration.
     pub port: Option<NonZeroU16>,
-    /// The number of tests at a time; `None`: one for each processor.
+    /// The number of concurrent tests. `None` means one per processor.
     pub jobs: Option<NonZeroU16>,
 }
 
@@ -24,7 +26,7 @@ impl FromStr for SshHost {
             .map_or((text, None), |(place, jobs)| (place, Some(jobs)));
         let (user, host) = place.split_at(place.rfind('@').map_or(0, |at| at + 1));
         let (host, port) = match (
-            host.strip_prefix('[').and_then(|it| it.split_once(']')),
+            host.strip_prefix('[').and_then(|rest| rest.split_once(']')),
             host.split_once(':'),
         ) {
             (Some((address, "")), _) => (address, None),
@@ -38,12 +40,12 @@ impl FromStr for SshHost {
         if host.is_empty() || user == "@" || user.starts_with('-') || host.starts_with('-') {
             return Err("expected [USER@]HOST[:PORT][*JOBS]");
         }
-        // ssh puts these names into commands for a shell, such as a ProxyCommand.
+        // ssh interpolates these names into shell commands, such as a ProxyCommand.
         if !destination
             .chars()
             .all(|letter| letter.is_ascii_alphanumeric() || "._@:%-".contains(letter))
         {
-            return Err("USER and HOST may have only letters, digits and ._@:%-");
+            return Err("USER and HOST may only contain letters, digits and ._@:%-");
         }
         let number =
             |text: Option<&str>, wrong| text.map(str::parse).transpose().map_err(|_| wrong);

@@ -1,7 +1,8 @@
-//! Trust statements: the keys that a key approves and those that it has revoked, signed by it.
+//! Trust statements: a signed list of the keys that a key approves and has revoked.
 //!
-//! A key has one current statement. It lists direct approvals only: every machine computes chains of trust for
-//! itself, and no key vouches for an approval that another key may have withdrawn. The bytes:
+//! A key has one current statement. It lists direct approvals only: every machine computes chains
+//! of trust for itself, and no key vouches for an approval that another key may have withdrawn. The
+//! bytes:
 //!
 //! | size | what |
 //! |---|---|
@@ -14,8 +15,9 @@
 //! | 40 each | at most [`MAX_REVOCATIONS`] revocations: a fingerprint, and a time in the same form |
 //! | 64 | Ed25519 signature over [`DOMAIN`] and all of the above |
 //!
-//! Each statement has exactly one encoding, and signatures are verified over the bytes received, never over a
-//! re-encoding. This module reads no clock: `now` is an argument, in seconds since 1970.
+//! Each statement has exactly one encoding, and signatures are verified over the bytes received,
+//! never over a re-encoding. This module reads no clock: `now` is an argument, in seconds
+//! since 1970.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,25 +26,26 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 
-/// Domain separation: the prefix of the signed bytes, so that a signature made for another purpose is never valid for
-/// a statement.
+/// Domain separation: the prefix of the signed bytes, so that a signature made for another purpose
+/// is never valid for a statement.
 pub const DOMAIN: &[u8] = b"flotilla statement v1\0";
 
-/// The maximum number of approvals in one statement; bounds the size of a statement to about 16 KiB.
+/// The maximum number of approvals in one statement; bounds the size of a statement to about 16
+/// KiB.
 pub const MAX_APPROVALS: usize = 512;
 
-/// The maximum number of revocations in one statement, which has the latest ones.
+/// The maximum number of revocations in one statement. Only the most recent are included.
 pub const MAX_REVOCATIONS: usize = 32;
 
 /// A day, in seconds.
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
-/// The lifetime of a statement in seconds: 7 days. Longer ones are rejected, so that an approval expires after at
-/// most this long on a machine that its withdrawal cannot reach.
+/// The lifetime of a statement in seconds: 7 days. Longer lifetimes are rejected, which bounds how
+/// long a withdrawn approval stays valid on a machine that the withdrawal cannot reach.
 pub const LIFETIME: u64 = 7 * DAY_SECONDS;
 
-/// How far in the future a statement may have been issued, in seconds: clocks differ by up to a day. At the other
-/// end, the daily renewal leaves a larger margin.
+/// How far in the future a statement's issue time may be, in seconds, allowing for up to a day of
+/// clock skew. Expiry needs no such allowance, because daily renewal leaves a larger margin.
 pub const SKEW: u64 = DAY_SECONDS;
 
 /// The size of what precedes the approvals, in bytes.
@@ -84,7 +87,7 @@ pub struct Revocation {
     pub time: u64,
 }
 
-/// Why bytes are not a statement, or why a statement cannot be made.
+/// An error creating, decoding or validating a statement.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StatementError {
     /// The length does not match the number of approvals.
@@ -112,7 +115,7 @@ pub enum StatementError {
     },
     /// The statement expires before it was issued, or its lifetime exceeds [`LIFETIME`].
     #[error(
-        "the statement is issued at {issued} and expires at {expires}: no lifetime of up to 7 days"
+        "the statement is issued at {issued} and expires at {expires}: its lifetime must be positive and at most 7 days"
     )]
     Lifetime {
         /// When it was issued, in seconds since 1970.
@@ -145,7 +148,8 @@ pub enum StatementError {
     },
 }
 
-/// A statement whose signature has been verified; it cannot be constructed otherwise. Cheap to clone.
+/// A statement whose signature has been verified; it cannot be constructed otherwise. Cheap to
+/// clone.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SignedStatement {
     content: Arc<Statement>,
@@ -154,7 +158,8 @@ pub struct SignedStatement {
 }
 
 impl Statement {
-    /// A statement issued at `now` (seconds since 1970) that expires after [`LIFETIME`], without revocations.
+    /// A statement issued at `now` (seconds since 1970) that expires after [`LIFETIME`], without
+    /// revocations.
     pub fn new(
         issuer: VerifyingKey,
         serial: u64,
@@ -177,7 +182,8 @@ impl Statement {
     /// Signs the statement.
     ///
     /// # Errors
-    /// [`StatementError`] when `key` is not the issuer's, or when the statement would be rejected by its readers.
+    /// [`StatementError`] when `key` is not the issuer's, or when the statement would be rejected
+    /// by its readers.
     pub fn sign(self, key: &SigningKey) -> Result<SignedStatement, StatementError> {
         self.check()?;
         let issuer = Fingerprint::from_key(&self.issuer);
@@ -197,7 +203,8 @@ impl Statement {
         })
     }
 
-    /// Checks the rules that apply to every statement, regardless of its signer and of the current time.
+    /// Checks the rules that apply to every statement, regardless of its signer and of the current
+    /// time.
     fn check(&self) -> Result<(), StatementError> {
         if self.approvals.len() > MAX_APPROVALS {
             return Err(StatementError::TooMany(self.approvals.len()));
@@ -272,8 +279,8 @@ impl Statement {
 }
 
 impl SignedStatement {
-    /// Reads a statement and verifies its signature, but not its time: an expired statement still shows which serials
-    /// are outdated.
+    /// Reads a statement and verifies its signature, but not its time: an expired statement still
+    /// shows which serials are outdated.
     ///
     /// # Errors
     /// [`StatementError`] for anything but the exact bytes that the issuer signed.
@@ -295,7 +302,8 @@ impl SignedStatement {
             .ok_or_else(length)?;
         let content = Statement::read(body).ok_or_else(length)??;
         let issuer = Fingerprint::from_key(&content.issuer);
-        // Strict: no malleable signatures and no weak keys, so everybody agrees on what is valid.
+        // Strict verification rejects malleable signatures and weak keys, so that all machines
+        // agree on what is valid.
         content
             .issuer
             .verify_strict(&[DOMAIN, body].concat(), &Signature::from_bytes(signature))
@@ -307,7 +315,7 @@ impl SignedStatement {
         })
     }
 
-    /// Returns the issuer that these bytes name. Nothing is verified.
+    /// Returns the claimed issuer, without verifying anything.
     pub fn claimed_issuer(bytes: &[u8]) -> Option<Fingerprint> {
         Some(Fingerprint::from_key(
             &key_from_bytes(bytes.first_chunk()?).ok()?,
@@ -317,7 +325,7 @@ impl SignedStatement {
     /// [`open`](Self::open), then [`check_time`](Self::check_time).
     ///
     /// # Errors
-    /// Those of both functions.
+    /// Fails if either function does.
     pub fn verify(bytes: &[u8], now: u64) -> Result<Self, StatementError> {
         let statement = Self::open(bytes)?;
         statement.check_time(now)?;
@@ -627,7 +635,8 @@ mod tests {
 
     #[test]
     fn a_weak_issuer_is_refused() {
-        // The identity point: with it, a signature of zeros and the identity verifies for every message.
+        // The identity point: with it, a signature of zeros and the identity verifies for every
+        // message.
         let mut bytes = signed().bytes().to_vec();
         bytes[..32].fill(0);
         bytes[0] = 1;

@@ -1,8 +1,9 @@
-//! Results below a test: one file of the Web Platform Tests has many subtests, and so has a test that prints TAP.
+//! Subtests: the individual results within a Web Platform Tests file, or a test that prints TAP.
 //!
-//! The file stays the unit that is scheduled, and it passes if each subtest ends as a [`SubtestRule`] says, or else
-//! passes. The harness counts as one more subtest. It has no name, unless it reports errors: each of those is a result
-//! that is named after its cause, so that a known error does not hide a different one.
+//! The file remains the unit of scheduling. It passes if every subtest has a status that its
+//! [`SubtestRule`] allows, or passes if it has no rule. The harness is treated as one more, unnamed
+//! subtest. If it reports errors, each becomes a result named after its cause, so that a known
+//! error does not hide a different one.
 
 use std::fmt;
 
@@ -13,31 +14,32 @@ use crate::outcome::Outcome;
 use crate::untrusted::{SHORT, untrusted_text};
 use crate::{Reason, Verdict};
 
-/// How a subtest or the harness has ended. The words are those of testharness.js, apart from the last three.
+/// The status of a subtest or the harness. All but the last three come from testharness.js.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SubtestStatus {
-    /// The subtest has passed, or the harness has completed without an error.
+    /// The subtest passed, or the harness completed without an error.
     Pass,
-    /// An assertion has failed, or the subtest has thrown.
+    /// An assertion failed, or the subtest threw an exception.
     Fail,
-    /// The subtest started and never finished, or the test called `timeout()` before the harness completed.
+    /// The subtest started and never finished, or the test called `timeout()` before the harness
+    /// completed.
     Timeout,
     /// The subtest was created and never started.
     NotRun,
     /// An optional feature is missing.
     PreconditionFailed,
-    /// The harness has seen an error outside of all subtests.
+    /// The harness reported an error outside any subtest.
     Error,
-    /// The process has ended before the harness completed.
+    /// The process exited before the harness completed.
     Incomplete,
-    /// The process has ended without the result of any subtest.
+    /// The process exited without reporting any subtest.
     Empty,
-    /// TAP: the subtest was skipped, or has failed and is marked TODO. This is always as expected.
+    /// TAP: the subtest was skipped, or failed and is marked TODO. This is never unexpected.
     Skip,
 }
 
 impl SubtestStatus {
-    /// Each status with its word in lists and reports.
+    /// Each status with its keyword in expectation lists and reports.
     pub const WORDS: [(Self, &str); 9] = [
         (Self::Pass, "PASS"),
         (Self::Fail, "FAIL"),
@@ -50,7 +52,7 @@ impl SubtestStatus {
         (Self::Skip, "SKIP"),
     ];
 
-    /// Returns the status of a word, in any case.
+    /// Parses a status keyword, ignoring case.
     pub fn named(word: &str) -> Option<Self> {
         let mut words = Self::WORDS.iter();
         let (status, _) = words.find(|(_, own)| own.eq_ignore_ascii_case(word))?;
@@ -62,7 +64,7 @@ impl SubtestStatus {
         !matches!(self, Self::Pass | Self::Skip)
     }
 
-    /// Returns its word, such as `NOTRUN`.
+    /// Returns the keyword, such as `NOTRUN`.
     pub fn as_str(self) -> &'static str {
         Self::WORDS[self as usize].1
     }
@@ -77,26 +79,28 @@ impl fmt::Display for SubtestStatus {
 /// The name of the suite of the Web Platform Tests.
 pub const WPT: &str = "wpt";
 
-/// Splits the name or the URL of a test before its query or fragment, which chooses a variant of its file.
+/// Splits the name or the URL of a test before its query or fragment, which chooses a variant of
+/// its file.
 pub fn split_variant(name: &str) -> (&str, &str) {
     name.split_at(name.find(['?', '#']).unwrap_or(name.len()))
 }
 
-/// The word for the harness in the place of a subtest's name.
+/// The keyword that refers to the harness in place of a subtest name.
 pub const HARNESS_WORD: &str = "harness";
 /// The start of the name of a harness error.
 pub const ERROR_PREFIX: &str = "harness: ";
-/// The word by which a list allows a subtest to have no result.
+/// The keyword that allows a listed subtest to have no result.
 pub const MISSING_WORD: &str = "MISSING";
 
 /// The result of a subtest, or of the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subtest {
-    /// The name, which is unique in its file; `None` for the harness, unless this is one of its errors.
+    /// The name, which is unique in its file; `None` for the harness, unless this is one of its
+    /// errors.
     pub name: Option<String>,
-    /// How it has ended.
+    /// The status.
     pub status: SubtestStatus,
-    /// Why it has not passed; empty if that is not known.
+    /// The failure message. Empty if unknown.
     pub message: String,
     /// The line of the test's file in which it failed, from 1, if that is known.
     pub line: Option<usize>,
@@ -105,7 +109,7 @@ pub struct Subtest {
 }
 
 impl Subtest {
-    /// Creates a result that counts as expected until it is compared with the rules.
+    /// Creates a result that is marked as expected until it is compared with the rules.
     pub fn new(name: Option<String>, status: SubtestStatus, message: String) -> Self {
         Self {
             name,
@@ -116,15 +120,15 @@ impl Subtest {
         }
     }
 
-    /// Creates the result for an error outside of all subtests.
+    /// Creates the result for an error outside any subtest.
     pub fn harness_error(message: String) -> Self {
         let cause = untrusted_text(Reason::parse(&message).cause(), SHORT);
         let name = format!("{ERROR_PREFIX}{cause}");
         Self::new(Some(name), SubtestStatus::Error, message)
     }
 
-    /// Whether this is a result of the harness, and not that of a subtest.
-    pub fn is_of_harness(&self) -> bool {
+    /// Whether this is a result of the harness rather than of a subtest.
+    pub fn is_harness_result(&self) -> bool {
         self.name.is_none() || self.status == SubtestStatus::Error
     }
 
@@ -133,12 +137,12 @@ impl Subtest {
         matches!(self.status, SubtestStatus::Timeout | SubtestStatus::NotRun)
     }
 
-    /// Returns the name as lists have it: in quotes, or [`HARNESS_WORD`].
+    /// Returns the name as written in expectation lists: quoted, or [`HARNESS_WORD`].
     pub fn label(&self) -> String {
         self.name.as_deref().map_or(HARNESS_WORD.into(), quote)
     }
 
-    /// Returns the verdict that the subtest would have as a test of its own.
+    /// Returns the verdict that the subtest would have as a standalone test.
     pub fn verdict(&self) -> Verdict {
         let outcome = match self.status {
             SubtestStatus::Pass => Outcome::Pass,
@@ -155,26 +159,33 @@ impl Subtest {
 /// All results of one run of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subtests {
-    /// The subtests in the order of their creation, followed by the results of the [harness](Self::harness).
+    /// The subtests in the order of their creation, followed by the results of the
+    /// [harness](Self::harness).
     pub results: Vec<Subtest>,
     /// The [labels](SubtestRule::label) of the rules that must match, and do not.
     pub missing: Vec<String>,
-    /// What the outcome of the file would be if all subtests were as expected: PASS, CRASH or TIMEOUT.
+    /// What the outcome of the file would be if all subtests were as expected: PASS, CRASH or
+    /// TIMEOUT.
     pub process: Outcome,
 }
 
 impl Subtests {
     /// Returns the results without those of the harness.
     pub fn named(&self) -> impl Iterator<Item = &Subtest> {
-        self.results.iter().filter(|result| !result.is_of_harness())
+        self.results
+            .iter()
+            .filter(|result| !result.is_harness_result())
     }
 
-    /// Returns the last result of the harness, unless the process has crashed or timed out without an uncaught error.
+    /// Returns the harness's last result. There is none if the process crashed or timed out without
+    /// an uncaught error.
     pub fn harness(&self) -> Option<&Subtest> {
-        self.results.last().filter(|result| result.is_of_harness())
+        self.results
+            .last()
+            .filter(|result| result.is_harness_result())
     }
 
-    /// Whether the harness has ended without an error, so that no subtest can be lacking.
+    /// Whether the harness completed without an error, so that no subtests can be missing.
     pub fn is_complete(&self) -> bool {
         self.harness()
             .is_some_and(|harness| harness.status == SubtestStatus::Pass)
@@ -185,8 +196,9 @@ impl Subtests {
         self.results.iter().filter(|result| !result.as_expected)
     }
 
-    /// Returns a copy in which exactly the failures count as unexpected, or `None` if nothing has failed.
-    pub fn with_known_failures(&self) -> Option<Self> {
+    /// Returns a copy in which exactly the failures are marked as unexpected, or `None` if nothing
+    /// failed.
+    pub fn with_failures_as_unexpected(&self) -> Option<Self> {
         self.results
             .iter()
             .find(|result| result.status.is_failure())?;
@@ -197,45 +209,46 @@ impl Subtests {
         Some(copy)
     }
 
-    /// Returns about the number of bytes that the results take on the wire.
+    /// Returns the approximate encoded size of the results, in bytes.
     pub fn size(&self) -> usize {
-        /// The bytes of a result apart from its texts.
-        const AROUND: usize = 64;
+        /// The overhead per result, excluding its strings.
+        const OVERHEAD_PER_RESULT: usize = 64;
         let size = |one: &Subtest| one.name.as_ref().map_or(0, String::len) + one.message.len();
         let sizes = self.results.iter().map(size);
         let sizes = sizes.chain(self.missing.iter().map(String::len));
-        sizes.map(|size| size + AROUND).sum()
+        sizes.map(|size| size + OVERHEAD_PER_RESULT).sum()
     }
 }
 
 /// What is expected of a test with subtests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubtestExpectation {
-    /// The rules. Of those that match, the last name counts, or else the last pattern.
+    /// The rules. The last matching exact name takes precedence, or else the last matching pattern.
     pub rules: Vec<SubtestRule>,
-    /// The outcomes that are expected of the process. If it crashes or times out as expected, an unexpected result of
-    /// a subtest makes the outcome FAIL.
+    /// The outcomes that are expected of the process. If it crashes or times out as expected, an
+    /// unexpected result of a subtest makes the outcome FAIL.
     pub process: Vec<Outcome>,
 }
 
-/// What a list expects of some subtests of a file.
+/// A rule from an expectation list, for some of a file's subtests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SubtestRule {
-    /// The texts between the stars of the pattern. A name has one, and the harness has none.
+    /// The literal pieces between the pattern's `*` wildcards. An exact name has one piece, and the
+    /// harness has none.
     pub pieces: Vec<String>,
-    /// The statuses that are as expected; never empty.
+    /// The expected statuses. Never empty.
     pub statuses: Vec<SubtestStatus>,
-    /// Whether it is a surprise if no subtest matches.
+    /// Whether it is an unexpected result if no subtest matches.
     pub must_match: bool,
 }
 
 impl SubtestRule {
-    /// Whether the rule may be about several subtests.
+    /// Whether the rule can match several subtests.
     pub fn is_pattern(&self) -> bool {
         self.pieces.len() > 1
     }
 
-    /// Whether the rule is about the subtest with this name, or with `None`, about the harness.
+    /// Whether the rule matches the subtest with this name. `None` refers to the harness.
     pub fn matches(&self, name: Option<&str>) -> bool {
         match (&self.pieces[..], name) {
             ([], None) => true,
@@ -249,7 +262,8 @@ impl SubtestRule {
         }
     }
 
-    /// Returns the subtests as a list has them: `"a name"`, `"a beginning"*`, or [`HARNESS_WORD`].
+    /// Returns the pattern as written in expectation lists: `"a name"`, `"a beginning"*`, or
+    /// [`HARNESS_WORD`].
     pub fn label(&self) -> String {
         let written = |piece: &String| match piece.as_str() {
             "" if self.is_pattern() => String::new(),

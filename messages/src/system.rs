@@ -1,6 +1,7 @@
 //! The operating systems, and the rules that differ between them.
 //!
-//! Each rule is a function of the system, so that its tests run everywhere.
+//! Each rule takes the system as a value instead of using `cfg`, so that it can be tested on any
+//! platform.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
@@ -27,8 +28,8 @@ impl System {
         Self::Linux
     };
 
-    /// Returns a system on which an absolute path has this form, and this one if possible. The root in a record may be
-    /// that of another system.
+    /// Infers the system from the form of an absolute path, preferring the host. The root in a run
+    /// record may come from a different system.
     pub fn of_path(path: &Path) -> Self {
         match path.as_os_str().as_encoded_bytes() {
             [_, b':', b'\\', ..] | [b'\\', b'\\', ..] => Self::Windows,
@@ -37,8 +38,8 @@ impl System {
         }
     }
 
-    /// Returns the path of a file below a directory, as the [system of that directory](Self::of_path) writes it.
-    /// `relative` has slashes.
+    /// Joins `relative`, which uses slashes, onto `dir`, with the separators of [that directory's
+    /// system](Self::of_path).
     pub fn join(dir: &Path, relative: &str) -> PathBuf {
         let system = Self::of_path(dir);
         if system == Self::HOST {
@@ -69,7 +70,7 @@ impl System {
     /// Returns the path of a program's file: `d8` is `d8.exe` on Windows.
     pub fn program(self, path: &Path) -> Cow<'_, Path> {
         if self == Self::Windows && !Self::has_windows_program_extension(path) {
-            // A name such as `js-1.2` only seems to have an extension.
+            // Append rather than replace: the `.2` in a name such as `js-1.2` is not an extension.
             let mut name = path.as_os_str().to_owned();
             name.push(".exe");
             return PathBuf::from(name).into();
@@ -85,7 +86,7 @@ impl System {
             .any(|known| extension.eq_ignore_ascii_case(known))
     }
 
-    /// Returns a path for the same [program](Self::program) on all systems: `d8.exe` is `d8` on Windows.
+    /// The inverse of [`program`](Self::program): converts `d8.exe` to `d8` on Windows.
     pub fn portable_program(self, path: &Path) -> Cow<'_, Path> {
         let bare = path.with_extension("");
         if self.program(&bare) == path {
@@ -102,7 +103,7 @@ impl System {
         }
     }
 
-    /// Returns the words that run a command line which the user has written.
+    /// Returns the argv that runs a user-supplied command line in the system's shell.
     pub fn shell_words(self, line: &str) -> Vec<&str> {
         match self {
             Self::Windows => vec![
@@ -116,7 +117,8 @@ impl System {
         }
     }
 
-    /// Returns the exit code that a process has after `exit(code)`. Unix keeps only the lowest byte.
+    /// Returns the exit code that a process has after `exit(code)`. Unix keeps only the lowest
+    /// byte.
     pub fn exit_code(self, code: i32) -> i32 {
         match self {
             Self::Windows => code,
@@ -132,7 +134,7 @@ impl System {
         }
     }
 
-    /// Returns a path with this system's separator in the place of each `/`.
+    /// Replaces each `/` in a path with this system's separator.
     pub fn with_separators(self, path: &str) -> Cow<'_, str> {
         match self {
             Self::Windows => path.replace('/', "\\").into(),
@@ -140,13 +142,14 @@ impl System {
         }
     }
 
-    /// Whether two paths without links may be those of one file. The usual file systems of Windows and macOS ignore case.
+    /// Whether two symlink-free paths may refer to the same file. The default file systems on
+    /// Windows and macOS ignore case.
     pub fn may_be_same_file(self, one: &Path, other: &Path) -> bool {
         let folded = |path: &Path| path.to_string_lossy().to_lowercase();
         one == other || self != Self::Linux && folded(one) == folded(other)
     }
 
-    /// Whether two names are those of one environment variable. Windows ignores their case.
+    /// Whether two names refer to the same environment variable. Windows ignores case.
     pub fn is_same_variable(self, one: &OsStr, other: &str) -> bool {
         match self {
             Self::Windows => one.eq_ignore_ascii_case(other),

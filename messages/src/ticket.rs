@@ -1,23 +1,26 @@
 //! Tickets: a client lets one peer fetch the blobs of its job from another.
 //!
-//! A ticket is signed, so the holder of the blobs needs no word from the client first, and remembers nothing. The bytes:
-//! the client's public key (32), then its signature (64) over the domain, the job and the fetcher's fingerprint.
+//! A ticket is signed, so the holder of the blobs needs no prior message from the client and keeps
+//! no state. It is encoded as the client's public key (32 bytes), then its signature (64 bytes)
+//! over the domain, the job and the fetcher's fingerprint.
 
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use serde::{Deserialize, Serialize};
 
 use crate::fingerprint::{Fingerprint, key_from_bytes};
 
-/// Domain separation: prevents a ticket's signature from being valid for anything else signed by the same key.
+/// Domain separation: prevents a ticket's signature from being valid for anything else signed by
+/// the same key.
 const DOMAIN: &[u8] = b"flotilla ticket v1\0";
 
-/// A client's permission for one peer to fetch the blobs of one job. Means nothing until it is
+/// A client's permission for one peer to fetch the blobs of one job. Untrusted until it is
 /// [checked](Self::admits).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket(#[serde(with = "serde_bytes")] Vec<u8>);
 
 impl Ticket {
-    /// Signs a ticket for `fetcher`. `job` is the exporter value of the client's link to the holder of the blobs.
+    /// Signs a ticket for `fetcher`. `job` is the exporter value of the client's link to the holder
+    /// of the blobs.
     pub fn issue(client: &SigningKey, job: &[u8; 32], fetcher: Fingerprint) -> Self {
         let signature = client.sign(&signed(job, fetcher));
         Self(

@@ -1,16 +1,17 @@
 //! Sanitizes text from other machines and from tests for logs, terminals and reports.
 //!
-//! A peer chooses its own name and its error messages. Such text must not forge lines, move a terminal's cursor, change
-//! the direction of the text after it, or fill a disk. So all text from peers that people may read is changed by these
-//! rules:
+//! A peer chooses its own name and its error messages. Such text must not forge lines, move a
+//! terminal's cursor, change the direction of the text after it, or fill a disk. So all text from
+//! peers that people may read is changed by these rules:
 //!
-//! - Control characters, line and paragraph separators, and characters that are invisible or change the direction of
-//!   writing (Unicode's bidirectional controls, "Trojan Source") are [escaped](push_escaped): `\n`, `\u{202e}`.
+//! - Control characters, line and paragraph separators, and characters that are invisible or change
+//!   the direction of writing (Unicode's bidirectional controls, "Trojan Source") are
+//!   [escaped](push_escaped): `\n`, `\u{202e}`.
 //! - Bytes that are not UTF-8 become U+FFFD.
 //! - Text that exceeds the limit is cut and ends with `...`, which counts towards the limit.
 //!
-//! The output and the names of tests are escaped in the same way, but without a limit, and [`with_bytes_shown`] keeps
-//! bytes that are not UTF-8 distinct.
+//! The output and the names of tests are escaped in the same way, but without a limit, and
+//! [`with_bytes_shown`] keeps bytes that are not UTF-8 distinct.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -24,15 +25,16 @@ pub const SHORT: usize = 200;
 /// The limit for an explanation of several lines, in characters.
 pub const LONG: usize = 2000;
 
-/// The end of a text that was cut.
+/// The suffix of truncated text.
 const CUT: &str = "...";
 
-/// Sanitizes text for one line by the [rules](self). The result has at most `limit` characters, including escapes.
+/// Sanitizes text for one line by the [rules](self). The result has at most `limit` characters,
+/// including escapes.
 pub fn untrusted_text(text: impl AsRef<[u8]>, limit: usize) -> String {
     sanitized(text.as_ref(), limit, |_| false)
 }
 
-/// As [`untrusted_text`], but keeps line feeds and tabs, for text of several lines such as a diff.
+/// Like [`untrusted_text`], but keeps newlines and tabs, for multi-line text such as a diff.
 pub fn untrusted_lines(text: impl AsRef<[u8]>, limit: usize) -> String {
     sanitized(text.as_ref(), limit, |char| matches!(char, '\n' | '\t'))
 }
@@ -46,14 +48,14 @@ fn sanitized(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String 
     {
         return String::from_utf8_lossy(text).into_owned();
     }
-    // A peer may send megabytes, so only as much is decoded as can be shown: a character has at most four bytes and
-    // yields at least one character.
+    // A peer may send megabytes, so only as much is decoded as can be shown: a character has at
+    // most four bytes and yields at least one character.
     let rest_is_cut = text.len() > limit.saturating_mul(4);
     let text = String::from_utf8_lossy(text.get(..limit.saturating_mul(4)).unwrap_or(text));
     let mut fit = String::with_capacity(text.len().min(limit));
     let mut length = 0;
-    // Whether the text must be cut is known only at its end. So the loop remembers the last place, in bytes, that leaves
-    // room for `CUT`. That place is never within an escape.
+    // We only know at the end whether the text must be truncated, so track the last byte offset
+    // that leaves room for `CUT`. That offset is never inside an escape.
     let mut with_room = 0;
     for char in text.chars() {
         let before = fit.len();
@@ -77,7 +79,7 @@ fn sanitized(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String 
     fit
 }
 
-/// Adds a character as it is written in source code: `\n`, `\x1b`, `\u{202e}`.
+/// Appends a character as an escape sequence: `\n`, `\x1b`, `\u{202e}`.
 pub fn push_escaped(text: &mut String, char: char) {
     match char {
         '\n' | '\r' | '\t' => text.extend(char.escape_default()),

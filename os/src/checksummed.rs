@@ -1,5 +1,5 @@
-//! Files that only this program writes and reads, and that it can regenerate: a file that is incomplete or damaged is
-//! ignored. The numbers are sizes in bytes.
+//! A checksummed format for internal files that can be regenerated, so that a truncated or damaged
+//! file is detected and ignored. The numbers are sizes in bytes.
 //!
 //! ```text
 //! magic 8 | body | BLAKE3 digest of everything before it 32
@@ -15,11 +15,11 @@ use crate::ReadRoot;
 /// The first bytes of such a file. Each version of a format has a different magic.
 pub type Magic = [u8; 8];
 
-/// The maximum size of such a file in bytes: a million files with paths of 200 bytes fit.
+/// The maximum file size in bytes, enough to list a million paths of 200 bytes each.
 const MAX_BYTES: u64 = 512 << 20;
 
-/// Returns the body of the file. Returns `None` if there is no file, or if it cannot be used, which is logged as a
-/// warning.
+/// Returns the file's body, or `None` if the file is missing or unusable. An unusable file is
+/// logged as a warning.
 pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     let damaged = |why: &str| {
         log::warn!(

@@ -1,18 +1,20 @@
-//! The clocks, one for each purpose.
+//! Wall-clock helpers.
 
 use std::time::SystemTime;
 
 use chrono::{DateTime, Utc};
 
-/// Returns the seconds since 1970; 0 if the clock is before 1970. Statements and histories use this clock, since they
-/// are about dates, whatever the machine's clock was set to meanwhile.
+/// Returns the seconds since 1970, or 0 if the clock is set earlier. Statements and histories use
+/// this rather than a monotonic clock because they record dates, even though the machine's clock
+/// may be adjusted.
 pub fn unix_seconds() -> u64 {
     SystemTime::UNIX_EPOCH
         .elapsed()
         .map_or(0, |since| since.as_secs())
 }
 
-/// Returns a date such as `2026-11-30 18:07 UTC`, of seconds since 1970; the number itself where no calendar reaches.
+/// Formats seconds since 1970 as a date such as `2026-11-30 18:07 UTC`, or as a plain number if out
+/// of range.
 pub fn date(seconds: u64) -> String {
     let time = i64::try_from(seconds)
         .ok()
@@ -23,13 +25,14 @@ pub fn date(seconds: u64) -> String {
     )
 }
 
-/// Returns the nanoseconds since 1970, by the clock that dates files; 0 if it is before 1970.
+/// Returns the nanoseconds since 1970 on the clock used for file timestamps, or 0 if it is set
+/// earlier.
 pub fn unix_nanos() -> i64 {
     let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     since.as_nanos().try_into().unwrap_or(i64::MAX)
 }
 
-/// Converts the two parts of a file's time to nanoseconds.
+/// Converts a file timestamp's seconds and nanoseconds to nanoseconds.
 pub fn nanoseconds(seconds: i64, rest: i64) -> i64 {
     seconds.saturating_mul(1_000_000_000).saturating_add(rest)
 }

@@ -1,7 +1,8 @@
 //! Writes files without following the symlinks that a checkout may have put in their place.
 //!
-//! A path is resolved once, by [`ReadRoot::destination`]. Every later access walks down the result from handle to handle,
-//! and follows no symlink. So one that appears during a run leads to an error, and not to another file.
+//! A path is resolved once, by [`ReadRoot::destination`]. Every later access walks the resolved
+//! path handle by handle without following symlinks, so a symlink that appears during a run causes
+//! an error instead of redirecting the write.
 
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
@@ -13,29 +14,31 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use crate::write_root::{Access, WriteRoot};
 use crate::{PathExt, ReadRoot, files};
 
-/// The number of links that the kernel follows in one path.
+/// The maximum number of symlinks that the kernel follows in one path.
 const MAX_LINKS: u32 = 40;
 
-/// A link of the tree is on the way to a file that is to be written. Errors of the system's type carry it.
+/// The path of a file to be written passes through a symlink in the tree. Returned wrapped in an
+/// [`io::Error`].
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{} is a link in the tree, and nothing is written through it; remove it, or name its target",
+    "{} is a symlink in the checkout, so it is not followed for writing; remove it, or specify its target",
     untrusted_text(.0.as_os_str().as_encoded_bytes(), LONG)
 )]
 pub struct TreeLinkError(PathBuf);
 
-/// The place of a file or a directory that is to be written.
+/// The resolved location of a file or directory to be written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {
-    /// An absolute path. It has only those links that must not be followed.
+    /// An absolute path. Any symlinks that remain in it must not be followed.
     path: PathBuf,
 }
 
 impl ReadRoot {
-    /// Resolves a path that is to be written, and that is absolute or relative to the current directory.
+    /// Resolves a path for writing. It may be absolute or relative to the current directory.
     ///
-    /// Symlinks outside this root are the user's, and are followed. Inside, by default only those to directories are,
-    /// since people keep builds on other disks. A root with the empty path has no inside.
+    /// Symlinks outside this root belong to the user, and are followed. Inside it, by default only
+    /// symlinks to directories are followed, since people keep builds on other disks. If the root's
+    /// path is empty, everything is outside it.
     pub fn destination(&self, path: &Path) -> Destination {
         let path = resolve(path, |dir, is_last| {
             let is_inside = self.is_absolute() && dir.starts_with(self);
@@ -44,7 +47,7 @@ impl ReadRoot {
         Destination { path }
     }
 
-    /// As [`Self::destination`], for a directory.
+    /// Like [`Self::destination`], but for a directory.
     pub fn directory_destination(&self, path: &Path) -> Destination {
         let mut destination = self.destination(&path.join("file"));
         destination.path.pop();
@@ -52,15 +55,16 @@ impl ReadRoot {
     }
 }
 
-/// Returns the absolute form of a path, whether a file is there or not. A link is followed if `follows` says so, given its
-/// directory and whether it ends the path. Otherwise nothing is looked up for that component.
+/// Returns the absolute form of a path, which need not exist. `follows` decides whether to follow a
+/// symlink, given its directory and whether it is the last component. If not, that component is
+/// left unresolved.
 fn resolve(path: &Path, follows: impl Fn(&Path, bool) -> bool) -> PathBuf {
     let reversed = |path: &Path| Vec::from_iter(path.iter().rev().map(OsStr::to_owned));
     let mut rest = reversed(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
     let mut reached = PathBuf::new();
     let mut links = 0;
     while let Some(name) = rest.pop() {
-        // Behind a link that was not followed, `..` stays, so that the link stays in the way.
+        // After a symlink that was not followed, keep `..` so that the symlink is still detected.
         if name == ".." && !reached.ancestors().any(Path::is_symlink) {
             reached.pop();
             continue;
@@ -85,10 +89,11 @@ impl Destination {
         &self.path
     }
 
-    /// Says early, and in clear words, that a link is in the way. Nothing is written through it without this check either.
+    /// Fails early, with a clear message, if a symlink is in the way. Writes never follow it, even
+    /// without this check.
     ///
     /// # Errors
-    /// The first such link, with advice.
+    /// Reports the first such symlink, with advice.
     pub fn check(&self) -> io::Result<()> {
         match self
             .path
@@ -101,10 +106,10 @@ impl Destination {
         }
     }
 
-    /// Opens the destination as a directory, which is created with those above it if it is missing.
+    /// Opens the destination as a directory, creating it and its parents if they are missing.
     ///
     /// # Errors
-    /// An error of the system, also if a link is in the way.
+    /// An I/O error, including when a symlink is in the way.
     pub fn create_directory(&self) -> io::Result<WriteRoot> {
         WriteRoot::open_without_links(&self.path, true)
     }
@@ -112,7 +117,7 @@ impl Destination {
     /// Opens the directory of the file, and returns it with the file's name.
     ///
     /// # Errors
-    /// An error of the system, also if a link is in the way.
+    /// An I/O error, including when a symlink is in the way.
     pub fn parent(&self) -> io::Result<(WriteRoot, &Path)> {
         let (dir, name) = self
             .path
@@ -122,20 +127,21 @@ impl Destination {
         Ok((WriteRoot::open_without_links(dir, false)?, name.as_ref()))
     }
 
-    /// Checks that the file can be [replaced](Self::replace), as far as that can be known beforehand.
+    /// Checks that the file can be [replaced](Self::replace), as far as that can be known
+    /// beforehand.
     ///
     /// # Errors
-    /// The error that writing would have.
+    /// The error that writing would produce.
     pub fn check_writable(&self) -> io::Result<()> {
         let (dir, name) = self.parent()?;
         match dir.draft_with(name, Access::Usual) {
-            Err(error) if self.is_mounted_alone(&error) => self.open_in_place().map(drop),
+            Err(error) if self.is_bind_mounted_file(&error) => self.open_in_place().map(drop),
             draft => draft.map(drop),
         }
     }
 
-    /// Writes the file under another name and renames it, so that nobody sees half of it. A writable file in a read-only
-    /// directory is overwritten.
+    /// Replaces the file atomically, by writing a temporary file and renaming it. A writable file
+    /// in a read-only directory is overwritten in place instead.
     ///
     /// # Errors
     /// As for [`Self::parent`].
@@ -143,7 +149,7 @@ impl Destination {
         let (dir, name) = self.parent()?;
         let is_private = matches!(access, Access::Private);
         let mut draft = match dir.draft_with(name, access) {
-            Err(error) if self.is_mounted_alone(&error) => {
+            Err(error) if self.is_bind_mounted_file(&error) => {
                 return self.overwrite(bytes, is_private);
             }
             draft => draft?,
@@ -152,8 +158,9 @@ impl Destination {
         draft.replace()
     }
 
-    /// Whether a draft has failed because only the file was mounted, as `--sandbox` and containers do.
-    fn is_mounted_alone(&self, error: &io::Error) -> bool {
+    /// Whether creating a draft failed because the file is mounted by itself in a read-only
+    /// directory, as with `--sandbox` and containers.
+    fn is_bind_mounted_file(&self, error: &io::Error) -> bool {
         error.kind() == ErrorKind::ReadOnlyFilesystem && self.path.is_file()
     }
 
@@ -169,7 +176,7 @@ impl Destination {
         if is_private {
             files::make_private(&file)?;
         }
-        // The file grows first, so that a full disk leaves its old content intact.
+        // Grow the file first, so that a full disk leaves its old content intact.
         let old_size = file.seek(SeekFrom::End(0))?;
         let (start, growth) = bytes.split_at(bytes.len().min(old_size as usize));
         if let Err(error) = file.write_all(growth) {
@@ -181,10 +188,11 @@ impl Destination {
         file.set_len(bytes.len() as u64)
     }
 
-    /// Opens or creates the file for writing: after what it has if `append` is set, and otherwise emptied.
+    /// Opens or creates the file for writing, appending if `append` is set and truncating
+    /// otherwise.
     ///
     /// # Errors
-    /// As for [`Self::parent`], or it is no regular file.
+    /// As for [`Self::parent`], or the destination is not a regular file.
     pub fn open_log(&self, append: bool, access: &Access) -> io::Result<File> {
         let (dir, name) = self.parent()?;
         let mut options = cap_std::fs::OpenOptions::new();

@@ -1,15 +1,18 @@
-//! Everything that a local run needs from the operating system.
+//! The operating system layer: everything platform-specific that a local run needs.
 //!
-//! The other crates of a local run name no system call, descriptor or signal: they speak of
-//! [processes](process) and their trees, [interrupts], the [terminal], [standard streams](stdio),
-//! [files] with their stamps and locks, and the [machine]. Where the systems differ, a module has a
-//! `unix.rs` beside a `windows.rs`, with the same items.
+//! The other crates involved in a local run never use system calls, descriptors or signals
+//! directly. They use this crate's abstractions for [processes](process) and process trees,
+//! [interrupts], the [terminal], [standard streams](stdio), [files] with their stamps and locks,
+//! and the [machine]. Where platforms differ, a module has a `unix.rs` and a `windows.rs` that
+//! define the same items.
 //!
-//! A path that a tree, a peer or a record has chosen may end at a pipe or at a file of any size. Such files are read
-//! through a [`ReadRoot`] and written through a [`WriteRoot`]. [`open`], [`read`], [`replace`] and [`create_dirs`] do the
-//! same for a single path.
+//! A path chosen by a checkout, a peer or a recording is untrusted, and may lead to a pipe or an
+//! arbitrarily large file. Such files are read through a [`ReadRoot`] and written through a
+//! [`WriteRoot`]. [`open`], [`read`], [`replace`] and [`create_dirs`] offer the same protection for
+//! a single path.
 //!
-//! This is the only crate that may have `unsafe` code. Its functions are sound however they are called.
+//! This is the only crate that may contain `unsafe` code. Its functions are sound however they are
+//! called.
 
 pub mod checksummed;
 mod clock;

@@ -1,8 +1,9 @@
-//! Locks of values that stay sound if a thread panics.
+//! Mutex locking that ignores poisoning, for values that remain valid if a thread panics.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Locks a mutex, even if a thread has panicked while it held the lock. That panic is reported where it happened.
+/// Locks a mutex, even if a thread has panicked while it held the lock. That panic is reported
+/// where it happened.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Paths in the forms that all systems share.
+//! Portable path conversions.
 
 use std::borrow::Cow;
 use std::io;
@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::System;
 
-/// What [`Path`] lacks for code that also runs on Windows.
+/// Extensions to [`Path`] for code that also runs on Windows.
 pub trait PathExt {
-    /// Returns the absolute path without links. Unlike [`Path::canonicalize`], this gives `C:\dir` on
-    /// Windows and not `\\?\C:\dir`, which few engines understand.
+    /// Returns the absolute path without links. Unlike [`Path::canonicalize`], this gives `C:\dir`
+    /// on Windows and not `\\?\C:\dir`, which few engines understand.
     ///
     /// # Errors
-    /// Nothing has this path, or it cannot be followed.
+    /// The path does not exist or cannot be resolved.
     fn real_path(&self) -> io::Result<PathBuf>;
 
-    /// Returns the path with `/` between its components, as in the names of tests; `None` if it is not
-    /// Unicode.
+    /// Returns the path with `/` between its components, as in the names of tests; `None` if it is
+    /// not Unicode.
     fn to_slashed(&self) -> Option<Cow<'_, str>>;
 }
 

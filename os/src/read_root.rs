@@ -1,4 +1,4 @@
-//! A directory below which files are read.
+//! Reads files below a root directory, with size limits and optional restrictions on symlinks.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
@@ -15,15 +15,15 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use crate::PathExt;
 use crate::files::open_anywhere;
 
-/// The size of the largest file that is read by default, in bytes: far more than the source of any test.
+/// The default maximum file size in bytes, which is far larger than any test's source.
 const MAX_BYTES: u64 = 64 << 20;
 /// The number of bytes that [`ReadRoot::read_in_pieces`] reads at a time.
 const PIECE: usize = 16 << 10;
 
-/// A path leads out of a restricted root. Errors of the kind `PermissionDenied` carry it.
+/// A path escapes a restricted root. Returned wrapped in an I/O error of kind `PermissionDenied`.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it leaves the tree through a link or '..'; to let the tests read its target, pass --inputs {}",
+    "it leaves the checkout through a symlink or '..'; to let the tests read its target, pass --inputs {}",
     untrusted_text(shell_words::word(.target), LONG)
 )]
 pub struct OutsideError {
@@ -31,16 +31,17 @@ pub struct OutsideError {
     pub target: PathBuf,
 }
 
-/// A directory below which files are read. It dereferences to its path. Paths given to its methods are relative to it, or
-/// absolute.
+/// A directory below which files are read. It dereferences to its path. Paths given to its methods
+/// are relative to it, or absolute.
 ///
-/// A root follows symlinks wherever they lead, because people link suites into their trees and keep builds on other
-/// disks. For files that another machine sends or receives, use a [restricted](Self::restricted) one.
+/// A root follows symlinks wherever they lead, because people link suites into their trees and keep
+/// builds on other disks. For files that another machine sends or receives, use a
+/// [restricted](Self::restricted) one.
 #[derive(Clone, Debug)]
 pub struct ReadRoot {
     path: PathBuf,
     fence: Option<Arc<Fence>>,
-    /// Files and directories, without links, that no path may lead to.
+    /// The resolved paths of files and directories that must not be opened.
     forbidden: Arc<[PathBuf]>,
     max_bytes: u64,
     /// Whether files may be written through its symlinks to directories.
@@ -51,14 +52,15 @@ pub struct ReadRoot {
 #[derive(Debug)]
 struct Fence {
     dir: Dir,
-    /// The path of `dir`, without links.
+    /// The resolved path of `dir`.
     real: PathBuf,
-    /// Files and directories outside, without links.
+    /// The resolved paths of files and directories outside `dir` that may also be read.
     allowed: Vec<PathBuf>,
 }
 
 impl ReadRoot {
-    /// Returns a root that follows links wherever they lead. The empty path is the current directory.
+    /// Returns a root that follows links wherever they lead. The empty path is the current
+    /// directory.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             path: path.into(),
@@ -69,8 +71,9 @@ impl ReadRoot {
         }
     }
 
-    /// Returns a root that reads only what ends inside it, or in one of the files and directories that are `allowed`. A link
-    /// may be absolute, or lead out and in again. Allowed paths that do not exist now are ignored.
+    /// Returns a root that only reads paths that resolve inside it, or inside one of the `allowed`
+    /// files and directories. A symlink may be absolute, or lead out and back in. Allowed paths
+    /// that do not currently exist are ignored.
     ///
     /// # Errors
     /// The directory cannot be opened.
@@ -87,7 +90,7 @@ impl ReadRoot {
         })
     }
 
-    /// Returns the same root with another limit for the size of files, in MiB.
+    /// Returns the same root with a different file size limit, in MiB.
     #[must_use]
     pub fn with_limit(self, mebibytes: u64) -> Self {
         Self {
@@ -105,7 +108,8 @@ impl ReadRoot {
         }
     }
 
-    /// Returns the same root, which opens nothing at or below these paths. They must be absolute, and have no symlinks.
+    /// Returns the same root, which opens nothing at or below these paths. They must be absolute,
+    /// and have no symlinks.
     #[must_use]
     pub fn with_forbidden(self, paths: Vec<PathBuf>) -> Self {
         Self {
@@ -114,7 +118,7 @@ impl ReadRoot {
         }
     }
 
-    /// Returns a root with the same rules, whose relative paths begin at `dir`.
+    /// Returns a root with the same rules, whose relative paths are resolved against `dir`.
     #[must_use]
     pub fn at(&self, dir: impl AsRef<Path>) -> Self {
         Self {
@@ -126,22 +130,23 @@ impl ReadRoot {
     /// Opens a regular file.
     ///
     /// # Errors
-    /// An error of the system, an [`OutsideError`], or a file of another kind: reading a pipe might never end.
+    /// An I/O error, an [`OutsideError`], or a file that is not regular, since reading a pipe might
+    /// never finish.
     pub fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
         self.open_regular(path.as_ref()).map(|(file, _)| file)
     }
 
-    /// Opens a file or a directory of any kind, without waiting.
+    /// Opens a file or directory of any kind, without blocking.
     ///
     /// # Errors
-    /// An error of the system, or an [`OutsideError`].
+    /// An I/O error, or an [`OutsideError`].
     pub fn open_any(&self, path: impl AsRef<Path>) -> io::Result<File> {
         let path = self.path.join(path);
         let file = match &self.fence {
             Some(fence) => fence.open(&path)?,
             None => open_anywhere(&path)?,
         };
-        // The open file is checked, since its path may lead elsewhere by now.
+        // Check the open file rather than its path, which may have been redirected since.
         #[cfg(target_os = "linux")]
         if !self.forbidden.is_empty() {
             let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
@@ -160,16 +165,16 @@ impl ReadRoot {
     /// Returns the entries of a directory.
     ///
     /// # Errors
-    /// An error of the system, or an [`OutsideError`].
+    /// An I/O error, or an [`OutsideError`].
     pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
         self.check(&dir)?;
         fs::read_dir(self.path.join(dir))
     }
 
-    /// Checks where a path leads now. A test that is running may change that.
+    /// Checks where a path currently leads. A running test may change that afterwards.
     ///
     /// # Errors
-    /// In a restricted root: an error of the system, or an [`OutsideError`].
+    /// In a restricted root: an I/O error, or an [`OutsideError`].
     pub fn check(&self, path: impl AsRef<Path>) -> io::Result<()> {
         self.fence.as_ref().map_or(Ok(()), |fence| {
             fence.resolve(&self.path.join(path)).map(drop)
@@ -194,7 +199,7 @@ impl ReadRoot {
     fn read_sized(&self, file: File, size: u64) -> io::Result<Vec<u8>> {
         self.check_size(size)?;
         let mut bytes = Vec::with_capacity(size as usize);
-        // A file may grow, or say that it is empty and never end.
+        // The reported size cannot be trusted: a file may grow, or claim to be empty and never end.
         file.take(self.max_bytes + 1).read_to_end(&mut bytes)?;
         self.check_size(bytes.len() as u64)?;
         Ok(bytes)
@@ -205,10 +210,10 @@ impl ReadRoot {
         String::from_utf8(self.read(path).ok()?).ok()
     }
 
-    /// Returns the bytes of a regular file, or `None` if nothing has this path.
+    /// Returns the bytes of a regular file, or `None` if it does not exist.
     ///
     /// # Errors
-    /// As [`Self::read`]. A symbolic link that leads nowhere is an error.
+    /// As [`Self::read`]. A dangling symlink is an error.
     pub fn read_if_there(&self, path: impl AsRef<Path>) -> io::Result<Option<Vec<u8>>> {
         match self.read(&path) {
             Err(error)
@@ -220,8 +225,9 @@ impl ReadRoot {
         }
     }
 
-    /// Calls `take` with the bytes of a regular file, without holding all of a large one in memory. `cut` returns how many of
-    /// the bytes that were read `take` may get; the others come again with the next ones. The last call gets the rest.
+    /// Streams a regular file to `take` in chunks, without holding a large file in memory. `cut`
+    /// returns how many of the buffered bytes to pass to `take`; the rest are carried over to the
+    /// next chunk. The last call receives everything that remains.
     ///
     /// # Errors
     /// As [`Self::read`].
@@ -236,7 +242,8 @@ impl ReadRoot {
         let mut file = file.take(self.max_bytes + 1);
         let mut bytes = Vec::with_capacity(PIECE.min(size as usize));
         loop {
-            // At least twice as much if nothing could be cut, so that no byte is looked at more than a few times.
+            // At least double the buffer if nothing could be cut, so that no byte is scanned more
+            // than a few times.
             let wanted = PIECE.max(bytes.len()) as u64;
             if (file.by_ref().take(wanted).read_to_end(&mut bytes)? as u64) < wanted {
                 self.check_size(self.max_bytes + 1 - file.limit())?;
@@ -249,7 +256,8 @@ impl ReadRoot {
         }
     }
 
-    /// Returns the file with its size. The descriptor is checked, not the path, which may be another file's by now.
+    /// Returns the file and its size. Checks the descriptor rather than the path, which may refer
+    /// to another file by now.
     fn open_regular(&self, path: &Path) -> io::Result<(File, u64)> {
         let file = self.open_any(path)?;
         let found = file.metadata()?;
@@ -276,13 +284,14 @@ impl Fence {
         let Ok(relative) = real.strip_prefix(&self.real) else {
             return open_anywhere(&real);
         };
-        // Through the descriptor, because a client's test may have put another link there meanwhile.
+        // Open through the directory handle, because a client's test may have swapped in a symlink
+        // since the check.
         let mut options = OpenOptions::new();
         options.read(true).nonblock(true);
         Ok(self.dir.open_with(relative, &options)?.into_std())
     }
 
-    /// Returns the path without links, if it may be read.
+    /// Returns the resolved path, if it may be read.
     fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         let target = path.real_path()?;
         if target.starts_with(&self.real)

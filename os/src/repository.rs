@@ -1,13 +1,13 @@
-//! Finds the repository of git in which a path lies, without starting git.
+//! Finds the git repository that contains a path, without running git.
 
 use std::path::Path;
 
-/// Whether a directory is the top of a repository.
+/// Whether a directory is the root of a repository.
 pub fn is_repository(path: &Path) -> bool {
     path.join(".git").exists()
 }
 
-/// Returns the top of the repository that has this file or directory, if one does.
+/// Returns the root of the repository that contains this file or directory, if any.
 pub fn repository_of(path: &Path) -> Option<&Path> {
     path.ancestors().find(|dir| is_repository(dir))
 }

@@ -1,4 +1,4 @@
-//! A directory below which files are written.
+//! Writes files below a root directory, atomically and without escaping it through symlinks.
 
 use std::ffi::OsString;
 use std::fs::{File, Permissions};
@@ -12,29 +12,31 @@ use cap_std::fs::{Dir, OpenOptions};
 
 use crate::files::{self, PRIVATE_MODE};
 
-/// Who may use a new file.
+/// The permissions of a new file.
 #[derive(Clone, Debug)]
 pub enum Access {
-    /// Those whom the umask allows.
+    /// The default permissions, subject to the umask.
     Usual,
-    /// Only its owner.
+    /// Accessible only to its owner.
     Private,
-    /// Those whom these permissions of another file allow.
+    /// These permissions, copied from another file.
     Like(Permissions),
 }
 
-/// A directory below which files are written. Paths given to its methods are relative to it. No link on the way leads out
-/// of it, and a link in the place of a file is replaced, not followed.
+/// A directory below which files are written. Paths given to its methods are relative to it.
+/// Symlinks cannot lead out of it, and a symlink at a file's location is replaced rather than
+/// followed.
 #[derive(Debug)]
 pub struct WriteRoot {
     dir: Dir,
 }
 
 impl WriteRoot {
-    /// Opens a directory that the user has named, or that is the program's own. Its path may have links.
+    /// Opens a directory that the user specified or that belongs to this program. Its path may
+    /// contain symlinks.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         let path = if path.as_os_str().is_empty() {
             Path::new(".")
@@ -46,7 +48,8 @@ impl WriteRoot {
         })
     }
 
-    /// Opens a directory by an absolute path, and follows no link. With `creates`, missing directories are created.
+    /// Opens a directory by absolute path, without following symlinks. With `creates`, missing
+    /// directories are created.
     pub(crate) fn open_without_links(path: &Path, creates: bool) -> io::Result<Self> {
         // On Windows, the top is a drive or a share.
         let top = path.ancestors().last().unwrap_or(path);
@@ -66,7 +69,7 @@ impl WriteRoot {
         Ok(Self { dir })
     }
 
-    /// Opens a regular file that is no link, without waiting.
+    /// Opens a regular file without following a symlink or blocking.
     pub(crate) fn open_regular(&self, name: &Path, mut options: OpenOptions) -> io::Result<File> {
         options.follow(FollowSymlinks::No).nonblock(true);
         let opened = self.dir.open_with(name, &options);
@@ -80,18 +83,18 @@ impl WriteRoot {
     /// Opens the directory itself as a file, which can be locked.
     ///
     /// # Errors
-    /// An error of the system. Windows has no such files.
+    /// An I/O error. Always fails on Windows.
     pub fn as_file(&self) -> io::Result<File> {
         Ok(self.dir.open(".")?.into_std())
     }
 
-    /// Removes a file, or a link in its place.
+    /// Removes a file, or a symlink at its location.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn remove(&self, path: &Path) -> io::Result<()> {
         if cfg!(windows) {
-            // A file that is open would keep its name until it is closed.
+            // Rename it first, because an open file would keep its name until it is closed.
             let aside = path.with_file_name(format!(".{:016x}.removed", fastrand::u64(..)));
             self.dir.rename(path, &self.dir, &aside)?;
             return self.dir.remove_file(aside);
@@ -99,10 +102,10 @@ impl WriteRoot {
         self.dir.remove_file(path)
     }
 
-    /// Creates a directory and those above it, as far as they are missing.
+    /// Creates a directory and any missing parents.
     ///
     /// # Errors
-    /// An error of the system, also if a link leads out.
+    /// An I/O error, including when a symlink leads out of the root.
     pub fn create_dirs(&self, path: &Path) -> io::Result<()> {
         self.dir.create_dir_all(path)
     }
@@ -110,25 +113,26 @@ impl WriteRoot {
     /// Creates a symbolic link to `target`, which may be anywhere. On Windows it is a copy.
     ///
     /// # Errors
-    /// An error of the system, also if something has this path already.
+    /// An I/O error, including when the path already exists.
     pub fn link(&self, path: &Path, target: &Path) -> io::Result<()> {
         files::link_below(&self.dir, target, path)
     }
 
-    /// Writes a file as a whole, so that nobody sees half of it. It is not synced to the disk.
+    /// Writes a file atomically, so that no reader sees partial content. The file is not synced to
+    /// disk.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let mut draft = self.draft(path, Draft::USUAL_MODE)?;
         draft.file.write_all(bytes)?;
         draft.replace()
     }
 
-    /// Begins a file as [`Self::draft`] does, with this access.
+    /// Like [`Self::draft`], but with these permissions.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn draft_with(&self, path: &Path, access: Access) -> io::Result<Draft<'_>> {
         if matches!(access, Access::Usual) {
             return self.draft(path, Draft::USUAL_MODE);
@@ -141,28 +145,29 @@ impl WriteRoot {
         Ok(draft)
     }
 
-    /// Begins a file under a hidden name beside `path`. The umask applies to `mode`.
+    /// Creates a temporary file with a hidden name next to `path`. The umask applies to `mode`.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn draft(&self, path: &Path, mode: u32) -> io::Result<Draft<'_>> {
-        // Two processes may write the same file at once, also on different machines.
+        // Use a random name: two processes, possibly on different machines, may write the same file
+        // concurrently.
         let name = OsString::from(format!(".{:016x}{}", fastrand::u64(..), Draft::SUFFIX));
-        let own = path.with_file_name(name);
+        let temp_path = path.with_file_name(name);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true);
         files::set_mode(&mut options, mode);
-        let file = self.dir.open_with(&own, &options)?;
+        let file = self.dir.open_with(&temp_path, &options)?;
         Ok(Draft {
             file: file.into_std(),
             dir: &self.dir,
-            own,
+            temp_path,
             path: path.to_owned(),
         })
     }
 }
 
-/// Returns the error of an access that follows no link, in clearer words if `name` is one.
+/// Replaces the error from a no-follow access with a clearer one if `name` is a symlink.
 fn explained(error: io::Error, dir: &Dir, name: &Path) -> io::Error {
     match dir.symlink_metadata(name) {
         Ok(found) if found.is_symlink() => {
@@ -172,31 +177,31 @@ fn explained(error: io::Error, dir: &Dir, name: &Path) -> io::Error {
     }
 }
 
-/// A file that is being written. If it is dropped, it is removed.
+/// A temporary file that is moved into place once written. Dropping it removes the temporary file.
 #[derive(Debug)]
 pub struct Draft<'a> {
     /// The open file.
     pub file: File,
     dir: &'a Dir,
-    /// The path that it has for now.
-    own: PathBuf,
-    /// The path that it will have.
+    /// The temporary path.
+    temp_path: PathBuf,
+    /// The final path.
     path: PathBuf,
 }
 
 impl Draft<'_> {
-    /// The end of the names of drafts, which a process that is killed leaves behind.
+    /// The file name suffix of drafts, which a killed process may leave behind.
     pub const SUFFIX: &'static str = ".draft";
     /// The mode of a file that is not private.
     const USUAL_MODE: u32 = 0o666;
 
-    /// Puts the file in its place, instead of what is there.
+    /// Moves the file into place, replacing any existing file.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn replace(&self) -> io::Result<()> {
-        match self.dir.rename(&self.own, self.dir, &self.path) {
-            // Such a file can only be overwritten.
+        match self.dir.rename(&self.temp_path, self.dir, &self.path) {
+            // The target cannot be replaced, so overwrite it in place.
             Err(error) if files::is_held_in_place(&error) => {
                 let mut options = OpenOptions::new();
                 options
@@ -211,35 +216,35 @@ impl Draft<'_> {
         }
     }
 
-    /// Puts the file in its place, unless something is there.
+    /// Moves the file into place, unless the path already exists.
     ///
     /// # Errors
-    /// An error of the system; of the kind `AlreadyExists` if something is there.
+    /// An I/O error, of kind `AlreadyExists` if the path exists.
     pub fn create(&self) -> io::Result<()> {
-        self.dir.hard_link(&self.own, self.dir, &self.path)
+        self.dir.hard_link(&self.temp_path, self.dir, &self.path)
     }
 }
 
 impl Drop for Draft<'_> {
     fn drop(&mut self) {
-        // After a rename, there is nothing to remove.
-        let _ = self.dir.remove_file(&self.own);
+        // Ignore an error: after a rename, there is nothing to remove.
+        let _ = self.dir.remove_file(&self.temp_path);
     }
 }
 
-/// Creates a directory of the program's own, and those above it. Whatever the umask, no other user may write there:
-/// workers are started from the cache.
+/// Creates one of this program's directories, and any missing parents. Regardless of the umask, no
+/// other user may write there, because worker binaries are executed from the cache.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn create_dirs(path: &Path) -> io::Result<()> {
     files::dir_builder(0o755).recursive(true).create(path)
 }
 
-/// Writes a file that is the program's own, as [`WriteRoot::replace`] does.
+/// Atomically writes one of this program's files, like [`WriteRoot::replace`].
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let name = path.file_name().ok_or(ErrorKind::IsADirectory)?;
     WriteRoot::open(path.parent().unwrap_or(path))?.replace(name.as_ref(), bytes)

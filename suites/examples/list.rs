@@ -1,8 +1,8 @@
-//! Lists a tree's tests, one JSON object a line, in the form of `runner --list --list-format json` with what the judge
-//! compares added.
+//! Lists a tree's tests, one JSON object a line, in the form of `runner --list --list-format json`
+//! with what the judge compares added.
 //!
-//! Usage: `list ROOT VARIANTS OUTDIR [TESTS...]`. The seed is 42. `list --count ...` makes every case but prints
-//! only how many there are.
+//! Usage: `list ROOT VARIANTS OUTDIR [TESTS...]`. The seed is 42. `list --count ...` makes every
+//! case but prints only how many there are.
 
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // What the build of a classic tree was made with.
     let build_with = std::env::var("BUILD_WITH").unwrap_or_default();
     let tree = Tree::open(Options {
-        v8: V8Options::made_with(&Vec::from_iter(build_with.split_whitespace())),
+        v8: V8Options::with_build_flags(&Vec::from_iter(build_with.split_whitespace())),
         root: root.into(),
         outdir: outdir.into(),
         tests: tests.to_vec(),

@@ -1,9 +1,9 @@
-//! Finds the tests of a tree on disk and turns them into test cases: which tests run, and how each
-//! one is judged.
+//! Test discovery: finds the tests in a source checkout (a "tree") and turns them into test cases.
+//! This crate decides which tests run, with which commands, and how each one is judged.
 //!
-//! [`Tree::open`] reads the files that select and shape tests. The [`Tree`] is then a lazy source
-//! of test cases ([`flotilla_messages::Cases`]), and [`Products`] combines the trees of several
-//! builds into one such source.
+//! [`Tree::open`] reads the files that select and configure tests. The [`Tree`] is then a lazy
+//! source of test cases ([`flotilla_messages::Cases`]), and [`Products`] combines the trees of
+//! several builds into one such source.
 //!
 //! ```no_run
 //! use flotilla_messages::Cases;
@@ -21,12 +21,15 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! A tree has one of three [layouts](Layout), which provides its build, its variants and its groups: a `plain` project,
-//! or a checkout of `v8` or of `node`. These two have suites of their own. Any layout can contain a checkout of `test262`,
-//! one of the Web Platform Tests (`wpt`), and suites that describe themselves in a `suite.toml` ([`custom`]).
-//! `kind` is the interface that these five kinds of suites implement, and `plan` turns any of them into
-//! test cases. Below the kinds, `files` finds tests on disk, [`expectations`] reads status files,
-//! [`syntax`] has the parsers, and `kit` has the options and errors.
+//! A tree has one of three [layouts](Layout), which provides its build, its variants and its
+//! groups: a `plain` project, a `v8` checkout or a `node` checkout. V8 and Node.js come with
+//! their own suites. Any layout can also contain a `test262` checkout, a Web Platform Tests
+//! checkout (`wpt`), and suites that are described by a `suite.toml` ([`custom`]).
+//!
+//! `kind` is the interface that these five kinds of suites implement, and `plan` turns any of them
+//! into test cases. The kinds build on `files`, which finds tests on disk, [`expectations`], which
+//! reads status files, [`syntax`], which contains the parsers, and `kit`, which contains the shared
+//! options and errors.
 
 pub mod custom;
 pub mod expectations;
@@ -43,10 +46,12 @@ mod wpt;
 
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
-pub use kind::OwnTest;
-pub use kind::{Bound, Conventions, DEFAULT as DEFAULT_VARIANT, Layout, Missing, Scoring};
+pub use kind::UpstreamTest;
+pub use kind::{Conventions, DEFAULT as DEFAULT_VARIANT, Layout, LocalOnly, Missing, Scoring};
 pub use kit::cause::Cause;
-pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
+pub use kit::error::{
+    EngineError, HostError, OpenError, ProbeError, ReadError, UpstreamRunnerError,
+};
 pub use kit::option_groups::{
     BuildFlags, Filter, FlakyTests, Framework, NodeOptions, OnMissing, SelectOptions, SuiteOptions,
     Test262Options, V8Options,
@@ -56,7 +61,7 @@ pub use kit::options::{
 };
 pub use kit::{host_arch, map_in_parallel};
 pub use node::{NodeStatus, Runtime};
-pub use plan::choose::Wanted;
+pub use plan::choose::NameSelection;
 pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instance::Listed;
@@ -64,7 +69,6 @@ pub use plan::layout::{
     SETTINGS_FILE, default_test_root, find_root, guide, has_suite, suite_of_file,
 };
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
-pub use plan::own_listing::OwnListing;
 pub use plan::products::{EnvironmentRules, Products, ProductsError};
 pub use plan::provenance::{
     GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,
@@ -72,6 +76,7 @@ pub use plan::provenance::{
 pub use plan::repeats::Repeats;
 pub use plan::sources::TestSources;
 pub use plan::tree::{Gaps, Tree};
+pub use plan::upstream_listing::UpstreamListing;
 pub use syntax::filter::{FilterError, TestFilter, TestProperty};
 pub use syntax::frontmatter::FrontmatterError;
 pub use syntax::shlex::split as split_words;

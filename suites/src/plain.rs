@@ -1,6 +1,7 @@
-//! The layout of a plain project, which is neither a checkout of V8 nor one of Node.js.
+//! The layout of a plain project, which is neither a V8 nor a Node.js checkout.
 //!
-//! It has no variants but those of `[variant-flags]`, no groups and no flags of its own. Its build is only what `--arch` and `--mode` say about it.
+//! A plain project has no groups, no built-in flags, and no variants other than those in
+//! `[variant-flags]`. Its build is described only by `--arch` and `--mode`.
 
 use std::path::PathBuf;
 
@@ -12,28 +13,30 @@ use crate::kit::error::OpenError;
 use crate::kit::host_arch;
 use crate::kit::options::Options;
 
-/// The engine in the directory of `--shell-dir`, unless `--shell` names one.
+/// The name of the engine in `--shell-dir`, unless `--shell` specifies one.
 const SHELL: &str = "d8";
-/// The time limit in seconds, for suites that have none of their own.
+/// The timeout in seconds, for suites that do not set one.
 const TIMEOUT: f64 = 60.0;
-/// The factor for the time limits of `--mode=debug`.
+/// The timeout multiplier for `--mode=debug`.
 const DEBUG_FACTOR: f64 = 4.0;
 
-/// The values of `--arch`, by V8's names.
+/// The valid values of `--arch`, using V8's names.
 const ARCHS: [&str; 9] = [
     "arm", "arm64", "ia32", "loong64", "ppc64", "riscv32", "riscv64", "s390x", "x64",
 ];
-/// The further names that stand for themselves in conditions, as in `mode == debug`. docs/reference/layouts.md lists them.
+/// The other names that evaluate to themselves in conditions, as in `mode == debug`.
+/// docs/reference/layouts.md lists them.
 const CONSTANTS: [&str; 9] = [
     "android", "linux", "macos", "windows", "big", "little", "debug", "release", DEFAULT,
 ];
 
-/// Returns the facts of a run in a plain project. `dir` has the programs of its build, if it has one.
+/// Returns the facts for a run in a plain project. `dir` contains the programs of its build, if it
+/// has one.
 ///
 /// # Errors
 /// An option is invalid.
 pub fn facts(options: Options, dir: Option<PathBuf>) -> Result<RunFacts, OpenError> {
-    // Under another name, such as x86_64, an architecture would silently turn its conditions off.
+    // Reject other spellings, such as x86_64, which would silently fail to match any condition.
     if let Some(arch) = options.arch.as_deref()
         && !ARCHS.contains(&arch)
         && arch != host_arch()
@@ -49,10 +52,11 @@ pub fn facts(options: Options, dir: Option<PathBuf>) -> Result<RunFacts, OpenErr
     RunFacts::new(options, rules, Build { dir, ..build })?.with_variant_flags()
 }
 
-/// Returns a build of which only the architecture and the mode are known. By default, it is a release for this machine.
+/// Returns a build for which only the architecture and mode are known. The default is a release
+/// build for this machine.
 ///
 /// # Errors
-/// An unknown mode, or an open quote in `--extra-flags`.
+/// Fails on an unknown mode, or an unterminated quote in `--extra-flags`.
 pub fn build(
     options: &Options,
     arch: Option<&str>,

@@ -1,4 +1,5 @@
-//! The outer layer of `runner --sandbox`: what it lets in and out, what it rejects, and how it stands in for `runner`.
+//! Tests of the outer layer of `runner --sandbox`: what can cross the boundary, what is rejected,
+//! and how the wrapper acts on behalf of `runner`.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -61,9 +62,9 @@ fn the_checkout_is_neither_the_system_nor_the_home_nor_behind_a_strangers_link()
     symlink(user.path(".ssh"), tree.path("link")).unwrap();
     let above_home = user.path("").parent().unwrap().display().to_string();
     for (root, reason) in [
-        ("/", "a directory of the system"),
-        ("/usr", "a directory of the system"),
-        ("/proc/self/cwd", "a directory of the system"),
+        ("/", "a system directory"),
+        ("/usr", "a system directory"),
+        ("/proc/self/cwd", "a system directory"),
         (&shown(&user, ""), "your home directory"),
         (&above_home, "your home directory"),
         ("link", "is a symlink"),
@@ -303,7 +304,8 @@ fn an_output_that_is_a_link_or_a_directory_outside_is_rejected() {
 #[ignore = "needs confinement"]
 fn no_program_of_the_tree_can_reach_runner() {
     let user = User::new();
-    // In the job's own namespace, the only other process is the job process, which cannot be traced or killed.
+    // In the job's own namespace, the only other process is the job process, which cannot be traced
+    // or killed.
     let attack = "kill -KILL -1; grep -l -e --sandbo[x] /proc/[0-9]*/cmdline >&2 && exit 1; cat /proc/1/environ && exit 1; echo a";
     let tree = scripts("", attack);
     let suite = "kind = 'list'\nlist = 'sh {dir}/a.sh'\ncommand = 'sh {dir}/a.sh {name}'";

@@ -1,5 +1,5 @@
-//! A client's tests try to reach what is outside their job, and to outlive it. Real engines still work in that
-//! confinement.
+//! A client's tests try to escape from their job and to outlive it. Also checks that real engines
+//! still work under confinement.
 
 use std::fs::{self, Permissions};
 use std::net::{TcpListener, UdpSocket};
@@ -17,7 +17,8 @@ use crate::guest::{
     EACCES, ECONNREFUSED, ENOENT, ENOSYS, EPERM, EROFS, ESRCH, Guest, assert_results,
 };
 
-/// Tries attacks on a peer with full confinement and on one with partial confinement; each has a result for either.
+/// Tries attacks on a peer with full confinement and on one with partial confinement; each has a
+/// result for either.
 fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
     for (at, extent) in ["full", "partial"].into_iter().enumerate() {
         let guest = Guest::of(extent, "");
@@ -30,7 +31,8 @@ fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
     }
 }
 
-/// Regression: any service of the daemon's user, such as ssh-agent or systemd, was one `connect` away.
+/// Regression: any service of the daemon's user, such as ssh-agent or systemd, was one `connect`
+/// away.
 #[test]
 #[ignore = "needs confinement"]
 fn sockets_of_the_machine_are_out_of_reach() {
@@ -90,7 +92,8 @@ fn the_network_of_tests_is_the_owners_choice() {
     guest.assert(&[(&connect, "ok"), (&format!("unix @{name}"), EPERM)]);
 }
 
-/// Regression: prlimit(2) needs only the same user, and killed or crippled the daemon and other processes.
+/// Regression: prlimit(2) needs only the same user, and killed or crippled the daemon and other
+/// processes.
 #[test]
 #[ignore = "needs confinement"]
 fn other_processes_are_out_of_reach() {
@@ -197,7 +200,7 @@ fn less_than_full_confinement_is_reported_or_refused() {
             guest
                 .peer
                 .done(&["status"])
-                .contains(&format!("refuses the tests of others: {why}"))
+                .contains(&format!("cannot run tests for others: {why}"))
         );
         assert!(!guest.workspace().exists());
     }
@@ -218,7 +221,8 @@ fn children(pid: u32) -> Vec<i32> {
         .collect()
 }
 
-/// Regression: a daemon with an empty environment outlived job, revocation and peerd, and zombies piled up.
+/// Regression: a daemon with an empty environment outlived job, revocation and peerd, and zombies
+/// piled up.
 #[test]
 #[ignore = "needs confinement"]
 fn no_process_outlives_its_job() {
@@ -295,7 +299,8 @@ fn node_works_with_the_default_settings() {
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
 }
 
-/// Regression: hosts were tried only on the client, so a shell that runs nothing passed all tests on a peer.
+/// Regression: hosts were tried only on the client, so a shell that runs nothing passed all tests
+/// on a peer.
 #[test]
 #[ignore = "needs confinement"]
 fn a_shell_that_does_not_load_its_host_gets_no_verdict_on_a_peer() {

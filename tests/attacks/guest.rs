@@ -1,4 +1,4 @@
-//! A peer, and a trusted client whose tests are hostile.
+//! Test fixture: a peer, and a trusted client that runs hostile tests on it.
 
 use std::fs;
 use std::path::PathBuf;
@@ -67,8 +67,8 @@ pub struct Guest {
 }
 
 impl Guest {
-    /// Starts a peer of an ordinary user with these lines in `[work]`, on what seems to be a machine that can confine
-    /// tests to this extent. Panics if this one cannot.
+    /// Starts a peer of an ordinary user with these lines in `[work]`, on what seems to be a
+    /// machine that can confine tests to this extent. Panics if this one cannot.
     pub fn of(extent: &str, settings: &str) -> Self {
         Self::on(Machine::unprivileged(), extent, settings)
     }

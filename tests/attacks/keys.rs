@@ -1,5 +1,5 @@
-//! Attacks with keys on real daemons: clients that misuse the exchange of blobs, copied keys, and revoked keys that
-//! ask to be approved again.
+//! Key-based attacks on real daemons: clients that abuse the blob exchange, copied keys, and
+//! revoked keys that request approval again.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -14,7 +14,7 @@ use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
-use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, Settings, Tls};
+use flotilla_net::link::{Admission, Link, LinkEvent, LinkUpdate, Settings, Tls};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_store::inputs::Packs;
 use serde_json::Value;
@@ -78,7 +78,8 @@ async fn admits(peer: &Machine, client: &Machine) -> bool {
     true
 }
 
-/// Sends `to` a datagram with the key of `of` that gives the port of `service` for both Work and Status.
+/// Sends `to` a datagram with the key of `of` that gives the port of `service` for both Work and
+/// Status.
 fn announce(of: &Machine, service: &TcpListener, to: &Machine) {
     let port = service.local_addr().unwrap().port();
     let presence = Presence {
@@ -119,8 +120,8 @@ fn large(filling: &str) -> (Files, Digest) {
     (files, Digest::from_content(text.as_bytes()))
 }
 
-/// Begins a job and sends the peer to `holder` for a blob, which it must then want from the client after all. Returns the
-/// message that sent it there.
+/// Begins a job and sends the peer to `holder` for a blob, which it must then want from the client
+/// after all. Returns the message that sent it there.
 async fn refer_in_vain(client: &mut Client, holder: Fingerprint) -> WorkMessage {
     let (files, blob) = large("a");
     let tree = files.tree();
@@ -249,7 +250,10 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
         // The peer says so only while it has links to both.
         until_logged(
             duplicate,
-            &format!("also used at 127.0.0.1, says {}", key(&peer).short()),
+            &format!(
+                "also used at 127.0.0.1, according to {}",
+                key(&peer).short()
+            ),
         );
         until_usable(duplicate, &peer);
     }
@@ -292,7 +296,8 @@ fn pair(one: &Machine, other: &Machine) {
     }
 }
 
-/// Follows "Replace a stolen key" in docs/how-to/revoke-a-machine.md, while the thief's daemon runs.
+/// Follows "Replace a stolen key" in docs/how-to/revoke-a-machine.md, while the thief's daemon
+/// runs.
 #[actix_rt::test]
 async fn revoking_and_pairing_again_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
     let lan = Lan::new();
@@ -335,10 +340,10 @@ impl Actor for Squatter {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<StatusMessage>> for Squatter {
+impl Handler<LinkUpdate<StatusMessage>> for Squatter {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<StatusMessage>, _: &mut Self::Context) {
+    fn handle(&mut self, news: LinkUpdate<StatusMessage>, _: &mut Self::Context) {
         // Only the first event is awaited.
         let _ = self.0.send(matches!(news.what, LinkEvent::Up(_)));
     }

@@ -1,4 +1,4 @@
-//! A client's tests try to use up the machine.
+//! A client's tests try to exhaust the machine's resources.
 
 use std::fs;
 
@@ -111,7 +111,7 @@ fn a_job_cannot_fill_the_disk() {
     assert_ends(&guest, script, "wrote more than 5 MiB");
 }
 
-/// Regression: a test with a long time limit kept all other clients waiting.
+/// Regression: a test with a long timeout kept all other clients waiting.
 #[test]
 #[ignore = "needs confinement"]
 fn a_job_cannot_keep_the_machine_forever() {
@@ -141,8 +141,9 @@ fn a_test_that_stops_its_job_process_ends_its_job() {
 #[ignore = "needs confinement"]
 fn what_tests_write_is_removed_at_the_end_of_the_job() {
     let guest = Guest::of("full", "");
-    // Twenty long names exceed PATH_MAX. Thousands of levels are left to the test of `remove_tree`, which has no time
-    // limit: a file system that is mounted with `discard` can wait for the disk at each directory that it removes.
+    // Twenty long names exceed PATH_MAX. Thousands of levels are left to the test of `remove_tree`,
+    // which has no time limit: a file system that is mounted with `discard` can wait for the disk
+    // at each directory that it removes.
     let ran = guest.run("attack=$PWD/attack; touch new; mkdir deep; for dir in deep $TMPDIR; do (cd $dir; $attack nest 20); done");
     assert!(ran.stdout().contains("ok\nok\n"), "{}", ran.all());
     let workspace = guest.workspace();
@@ -174,7 +175,7 @@ fn sparse_and_endless_files_are_not_read() {
     let ran = Ran(guest.runner().arg("own").output().unwrap());
     for reason in [
         "b.out: it is larger than 16 MiB",
-        "c.out: it leaves the tree",
+        "c.out: it leaves the checkout",
     ] {
         assert!(ran.stdout().contains(reason), "{}", ran.all());
     }
@@ -213,7 +214,7 @@ fn a_harness_file_that_has_become_a_link_is_not_read() {
         .output()
         .unwrap());
     assert!(
-        ran.code() != Some(0) && ran.all().contains("it leaves the tree"),
+        ran.code() != Some(0) && ran.all().contains("it leaves the checkout"),
         "{}",
         ran.all()
     );

@@ -1,5 +1,6 @@
-//! Random trees of every kind, in which any path may be a link to the outside. `FLOTILLA_LINK_TREES` is their number, and
-//! `FLOTILLA_LINK_SEED` the seed of the first one.
+//! Randomly generated trees of every kind, in which any path may be a symbolic link that points
+//! outside the tree. `FLOTILLA_LINK_TREES` sets the number of trees, and `FLOTILLA_LINK_SEED` the
+//! first seed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -191,8 +192,8 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
                 path.display()
             );
         }
-        // Without the sandbox, the tree is trusted, but the files behind its links stay on this machine. Only builds and the
-        // data of suites may lie elsewhere.
+        // Without the sandbox, the tree is trusted, but the files behind its links stay on this
+        // machine. Only builds and the data of suites may lie elsewhere.
         if !planted
             .iter()
             .any(|path| path.starts_with(tree.path("out")))

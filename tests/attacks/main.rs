@@ -1,5 +1,5 @@
-//! The attacks of the threat table in docs/design/security.md, against the real binaries. If root runs these tests, the daemons
-//! have another user.
+//! Runs the attacks from the threat table in docs/design/security.md against the real binaries. If
+//! the tests run as root, the daemons run as a different user.
 
 #![cfg(target_os = "linux")]
 #![allow(

@@ -1,4 +1,4 @@
-//! Runs that use one machine at the same time.
+//! Tests of concurrent runs that share one machine.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

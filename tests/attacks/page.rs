@@ -1,4 +1,5 @@
-//! Attacks on the page, on `/metrics` and on `peerd top`: by local users, by web pages, and by names.
+//! Attacks on the cluster page, `/metrics` and `peerd top` by local users, by other web pages, and
+//! through crafted names.
 
 use std::fs::{self, File, Permissions};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -307,7 +308,8 @@ fn the_token_is_not_in_the_arguments_of_the_browser() {
     let (machine, _) = serving();
     let opener = machine.path("xdg-open");
     let noted = machine.path("xdg-open.arguments");
-    // Not written by this process: a child that another test starts meanwhile would keep the file busy.
+    // Not written by this process: a child that another test starts meanwhile would keep the file
+    // busy.
     let script = r#"printf '#!/bin/sh\necho "$@" > "$0.arguments"\n' > "$0" && chmod +x "$0""#;
     assert!(
         Command::new("sh")

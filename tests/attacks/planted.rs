@@ -1,4 +1,4 @@
-//! Attacks on the real binaries by planted files, and by a trusted peer that stalls or floods.
+//! Attacks on the real binaries through planted files, and by a trusted peer that stalls or floods.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{JudgedRun, LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output};
 use flotilla_net::link::{
-    Admission, Link, LinkEvent, LinkNews, Quotas, SendMessage, Settings, Tls, listen,
+    Admission, Link, LinkEvent, LinkUpdate, Quotas, SendMessage, Settings, Tls, listen,
 };
 use flotilla_net::trust::TrustedKeys;
 use support::machine::{Machine, failed};
@@ -19,7 +19,8 @@ use support::{Fixture, Ran, runner_path, says};
 /// The uid of another user.
 const EVE: u32 = 54_321;
 
-/// Runs the runner in a directory below the root, so that it has to find the root and the configuration.
+/// Runs the runner in a directory below the root, so that it has to find the root and the
+/// configuration.
 fn inside(tree: &Fixture, args: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("project/src")).unwrap();
     fs::create_dir_all(tree.path(".git")).unwrap();
@@ -189,7 +190,8 @@ fn a_trees_configuration_neither_hides_the_users_nor_is_endless() {
     says(&inside(&tree, &["--list-format=json"]), 0, &["--mine"]);
     fs::remove_file(tree.path("runner.toml")).unwrap();
     symlink("/dev/zero", tree.path("runner.toml")).unwrap();
-    // In a user namespace, root's devices belong to an unknown user, for which reason they are refused first.
+    // In a user namespace, root's devices belong to an unknown user, for which reason they are
+    // refused first.
     if fs::metadata("/dev/zero").unwrap().uid() == 0 {
         says(&inside(&tree, &["--list"]), 2, &["not a regular file"]);
     } else {
@@ -281,7 +283,7 @@ impl HostilePeer {
             .unwrap()
     }
 
-    fn failure(&self, lease: u64) -> Option<RemoteNews> {
+    fn failure(&self, lease: u64) -> Option<LeaseUpdate> {
         let output = Output {
             exit: Exit::Code(1),
             stdout: Captured::whole(self.prints.clone()?),
@@ -298,7 +300,7 @@ impl HostilePeer {
             difference: None,
             warm_attempt: None,
         });
-        Some(RemoteNews::Finished {
+        Some(LeaseUpdate::Finished {
             lease,
             ending,
             queued: Duration::ZERO,
@@ -310,10 +312,10 @@ impl Actor for HostilePeer {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<WorkMessage>> for HostilePeer {
+impl Handler<LinkUpdate<WorkMessage>> for HostilePeer {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<WorkMessage>, _: &mut Self::Context) {
+    fn handle(&mut self, news: LinkUpdate<WorkMessage>, _: &mut Self::Context) {
         let answer = match news.what {
             LinkEvent::Up(up) => {
                 self.link = Some(up.link);
@@ -396,7 +398,7 @@ async fn a_test_that_is_denied_something_on_a_peer_says_that_peers_confine_tests
     }
     .serve(&[])
     .await;
-    says(&ran, 1, &["It got EROFS: peers confine tests"]);
+    says(&ran, 1, &["Failed with EROFS: peers confine tests"]);
 }
 
 #[test]

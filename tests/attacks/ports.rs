@@ -1,4 +1,5 @@
-//! Attacks on the ports, the log and the list of peers of the real `peerd`, by strangers and by other local users.
+//! Attacks on the ports, log and peer list of a real `peerd`, by untrusted machines and by other
+//! local users.
 
 use std::fs::{self, File, Permissions};
 use std::io::Read;
@@ -17,7 +18,7 @@ use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::Statement;
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
-use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
+use flotilla_net::link::{Admission, Link, LinkEvent, LinkUpdate, SendMessage, Settings, Tls};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::unix_seconds;
 use rustix::process::{Resource, Rlimit, Uid, getrlimit, setrlimit};
@@ -277,10 +278,10 @@ impl Actor for Flatterer {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<StatusMessage>> for Flatterer {
+impl Handler<LinkUpdate<StatusMessage>> for Flatterer {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<StatusMessage>, _: &mut Self::Context) {
+    fn handle(&mut self, news: LinkUpdate<StatusMessage>, _: &mut Self::Context) {
         match news.what {
             LinkEvent::Up(up) => {
                 up.link.do_send(SendMessage(StatusMessage::TrustYouNow(
@@ -421,7 +422,8 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
         "{text}"
     );
 
-    // An announcement tells machines without a link that there is a new statement, here one with a revocation.
+    // An announcement tells machines without a link that there is a new statement, here one with a
+    // revocation.
     machine.done(&["revoke", &friend.name()]);
     let status: Value = serde_json::from_str(&machine.done(&["status", "--json"])).unwrap();
     listener

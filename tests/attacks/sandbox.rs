@@ -1,4 +1,4 @@
-//! `runner --sandbox`: what the tests inside can do. boundary.rs is about the outer layer.
+//! Checks what tests can do inside `runner --sandbox`. See boundary.rs for the outer layer.
 
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixListener;
@@ -110,7 +110,8 @@ fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
     until("nothing is left", || processes_in(&tree.root()) == 0);
 }
 
-/// Regression: a test replaced the directory of a report by a link to the home, and the report became `.bashrc`.
+/// Regression: a test replaced the directory of a report by a link to the home, and the report
+/// became `.bashrc`.
 #[test]
 #[ignore = "needs confinement"]
 fn a_test_cannot_redirect_a_report() {
@@ -125,7 +126,10 @@ fn cannot_redirect(option: &str) {
         &format!("mv reports old; ln -s {} reports", home.path().display()),
     )]);
     tree.file("reports/.bashrc", "");
-    for (code, why) in [(5, "replaced by a link"), (5, "is a link in the tree")] {
+    for (code, why) in [
+        (5, "replaced by a link"),
+        (5, "is a symlink in the checkout"),
+    ] {
         let mut runner = sandboxed(&tree);
         let ran = Ran(runner
             .arg(option)

@@ -1,5 +1,6 @@
-//! Trees that swap one of their paths for a link during a run in the sandbox, and then meet every subcommand.
-//! `FLOTILLA_SWAP_TREES` is their number, and `FLOTILLA_SWAP_SEED` the seed of the first one.
+//! Trees that replace one of their paths with a symbolic link during a sandboxed run, after which
+//! every subcommand is run on them. `FLOTILLA_SWAP_TREES` sets the number of trees, and
+//! `FLOTILLA_SWAP_SEED` the first seed.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -33,7 +34,8 @@ const NAMED: [&str; 13] = [
     "known-failures.txt",
 ];
 
-/// Returns the command line that tries a subcommand. Panics for a new one, so that it cannot be forgotten.
+/// Returns the command line that tries a subcommand. Panics for a new one, so that it cannot be
+/// forgotten.
 fn words_for(subcommand: &str) -> String {
     let more = match subcommand {
         "" => &format!("{OPTIONS} {WRITE_LIST}"),
@@ -96,7 +98,8 @@ fn run(user: &User, tree: &Fixture, words: &str) -> Ran {
     Ran(command(user, tree, words).output().unwrap())
 }
 
-/// Adds the suite `swap`, which runs a script when its tests are listed, as their setup, or as its test, for 0, 1 or 2.
+/// Adds the suite `swap`, which runs a script when its tests are listed, as their setup, or as its
+/// test, for 0, 1 or 2.
 fn add_attack(tree: &Fixture, moment: u64, script: &str) {
     let mut scripts = [""; 3];
     scripts[moment as usize] = script;
@@ -288,7 +291,11 @@ fn a_file_that_runner_names_is_not_written_through_a_link() {
     ] {
         symlink(user.path(".ssh/key"), tree.path(name)).unwrap();
         let ran = user.run(&tree, words);
-        assert!(ran.all().contains("is a link in the tree"), "{}", ran.all());
+        assert!(
+            ran.all().contains("is a symlink in the checkout"),
+            "{}",
+            ran.all()
+        );
         assert_eq!(fs::read_to_string(user.path(".ssh/key")).unwrap(), CANARY);
     }
 }
@@ -368,7 +375,8 @@ fn a_forged_repository_gets_no_directory_mounted_and_no_file_recorded() {
     let user = User::new();
     user.file("secret/token", TOKEN, 0o600);
     let tree = scripts("", "");
-    // The project is a part of a checkout, whose other files the author of a pull request has written too.
+    // The project is a part of a checkout, whose other files the author of a pull request has
+    // written too.
     support::copy(&tree.path("test"), &tree.path("project/test"));
     tree.file("project/.git", "gitdir: ../evil");
     tree.file("evil/gitdir", "../project/.git");

@@ -1,4 +1,5 @@
-//! Trees that try to have `runner` itself read, write, send or run something outside their root.
+//! Malicious trees that try to make `runner` itself read, write, send or execute something outside
+//! their root.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -159,7 +160,9 @@ fn a_link_in_the_middle_of_a_path_sends_nothing_unless_the_user_names_its_target
     says(
         &allowed,
         0,
-        &[&format!("from outside the tree, tests get {secrets}\n")],
+        &[&format!(
+            "tests use files outside the checkout: {secrets}\n"
+        )],
     );
     assert!(user.has_sent_canary());
 }

@@ -1,4 +1,4 @@
-//! Decides whether a command did what its page shows.
+//! Compares a command's actual result with the one shown in the documentation.
 
 use std::sync::LazyLock;
 
@@ -28,7 +28,8 @@ fn shown(command: &Command, varying: &[Regex]) -> Vec<String> {
 
 /// Returns whether a command ended with an error whose message the page does not show in full.
 pub fn is_hidden_error(command: &Command, ran: &Ran) -> bool {
-    // Many examples are about failing tests, for which runner exits with 1. For peerd, that code means an error.
+    // Many examples are about failing tests, for which runner exits with 1. For peerd, that code
+    // means an error.
     let highest_code = if command.text.starts_with("peerd") {
         0
     } else {
@@ -55,7 +56,8 @@ pub fn fault(command: &Command, ran: &Ran, varying: &[Regex]) -> Option<String> 
     })
 }
 
-/// Returns the lines that are not blank, with `#` for what varies. Columns may have any width, as it depends on such parts.
+/// Returns the lines that are not blank, with `#` for what varies. Columns may have any width, as
+/// it depends on such parts.
 fn comparable(text: &str, varying: &[Regex]) -> Vec<String> {
     let mut lines = Vec::new();
     for line in text.lines().filter(|line| !line.trim().is_empty()) {

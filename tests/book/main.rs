@@ -1,6 +1,8 @@
-//! Runs the commands of the README and of the book, and compares what they print with what the pages show.
+//! Runs the commands in the README and the book, and compares their output with what the pages
+//! show.
 //!
-//! Each page with commands is one test. README.md in this directory tells authors how to write such a page.
+//! Each page that contains commands is one test. README.md in this directory explains how to write
+//! such a page.
 
 #![allow(
     clippy::unwrap_used,

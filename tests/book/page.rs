@@ -1,4 +1,4 @@
-//! Finds the steps of a page: the commands that it shows, and what its comments add to them.
+//! Extracts the steps from a page: the commands that it shows, plus the directives in its comments.
 
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -116,7 +116,8 @@ impl Page {
     }
 }
 
-/// Splits a block into commands. With `has_prompts`, the lines without a prompt are the output of the command above them.
+/// Splits a block into commands. With `has_prompts`, the lines without a prompt are the output of
+/// the command above them.
 fn commands_in(block: &[(usize, &str)], has_prompts: bool) -> Vec<Command> {
     let mut commands: Vec<Command> = Vec::new();
     for &(index, line) in block {

@@ -1,4 +1,4 @@
-//! Runs the steps of a page in one shell, with a home directory of its own.
+//! Runs the steps of a page in a single shell session with a separate home directory.
 
 use std::fmt::Write;
 use std::fs::{self, File};
@@ -16,7 +16,8 @@ const SHOWN_HOME: &str = "/home/ada";
 /// After this time, a page counts as hung.
 const TIME_LIMIT: &str = "15m";
 
-/// The variables that a page gets from the environment of the test, besides those for real trees and servers.
+/// The variables that a page gets from the environment of the test, besides those for real trees
+/// and servers.
 const INHERITED: [&str; 2] = ["PATH", "LANG"];
 
 /// What the commands of a page did.
@@ -33,7 +34,8 @@ pub struct Ran {
     pub exit_code: u8,
 }
 
-/// Runs a page. If there is a `terminal`, the commands of `runner` and `peerd` print there instead of into the transcript.
+/// Runs a page. If there is a `terminal`, the commands of `runner` and `peerd` print there instead
+/// of into the transcript.
 pub fn run(page: &Page, terminal: Option<&Path>) -> Transcript {
     // Sockets are made below it, and their paths must be short.
     let dir = tempfile::Builder::new().prefix("b").tempdir().unwrap();

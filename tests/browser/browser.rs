@@ -1,5 +1,5 @@
-//! A headless Chromium with one tab: what a user does in it, and what can be seen. It is driven by its DevTools
-//! protocol: JSON texts that end with a zero byte, over two pipes.
+//! Drives a headless Chromium with one tab, to simulate user actions and inspect the page. Uses the
+//! DevTools protocol, which is NUL-terminated JSON over two pipes.
 
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -67,7 +67,8 @@ impl Browser {
         self.open(&format!("file://{}", path.display()));
     }
 
-    /// Returns the value of an expression, or of the promise that it yields. Works with JavaScript turned off, too.
+    /// Returns the value of an expression, or of the promise that it yields. Works with JavaScript
+    /// turned off, too.
     pub fn eval(&mut self, expression: &str) -> Value {
         self.try_eval(expression)
             .unwrap_or_else(|error| panic!("{expression}: {error:#}"))
@@ -169,7 +170,8 @@ impl Browser {
             == true
     }
 
-    /// Saves a picture of the whole page as `target/tmp/screenshots/NAME.png`, and returns that path.
+    /// Saves a picture of the whole page as `target/tmp/screenshots/NAME.png`, and returns that
+    /// path.
     pub fn screenshot(&mut self, name: &str) -> PathBuf {
         let picture = self.tools.call(
             "Page.captureScreenshot",
@@ -186,7 +188,8 @@ impl Browser {
         path
     }
 
-    /// Returns the console's errors so far: exceptions, `console.error`, failed requests, violations of the page's policy.
+    /// Returns the console's errors so far: exceptions, `console.error`, failed requests,
+    /// violations of the page's policy.
     pub fn errors(&mut self) -> Vec<String> {
         self.read_events();
         let thrown = self.tools.events("Runtime.exceptionThrown");
@@ -255,7 +258,8 @@ impl DevTools {
     /// Starts `program` with an empty profile and opens a tab.
     pub fn start(program: &Path) -> Self {
         let profile = tempfile::tempdir().unwrap();
-        // Chromium wants the pipes as descriptors 3 and 4, which a shell arranges without unsafe code.
+        // Chromium wants the pipes as descriptors 3 and 4, which a shell arranges without unsafe
+        // code.
         let mut chromium = Command::new("/bin/sh")
             .args(["-c", r#"exec "$0" "$@" 3<&0 4>&1 </dev/null >&2"#])
             .arg(program)

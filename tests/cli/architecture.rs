@@ -1,4 +1,4 @@
-//! The rules of docs/design/architecture.md that Cargo cannot enforce.
+//! Enforces the rules in docs/design/architecture.md that Cargo cannot.
 
 use std::fs;
 use std::path::Path;
@@ -205,7 +205,7 @@ fn the_modules_of_the_reports_the_pool_and_the_messages_import_each_other_in_one
         ("actors/execution/src/pool", "crate::pool::"),
         ("bin/report/src", "crate::"),
         ("bin/report/src/console", "crate::console::"),
-        ("bin/report/src/results", "crate::report_contents::"),
+        ("bin/report/src/results", "crate::results::"),
         ("bin/report/src/text", "crate::text::"),
         ("messages/src", "crate::"),
     ] {

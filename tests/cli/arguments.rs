@@ -1,4 +1,5 @@
-//! The command line: invalid input gets a clear error with its place, and nothing runs.
+//! Command-line validation: invalid input produces a clear error with its location, and no tests
+//! run.
 
 use insta::assert_snapshot;
 use support::{BUILD_CONFIG, Fixture, Ran, runner_path, says};
@@ -8,7 +9,8 @@ fn marking() -> Fixture {
     Fixture::with(&[("mark", "touch \"$FIXTURE/ran\"")])
 }
 
-/// Asserts that the command fails with this code, prints all of `parts` on standard error, and runs nothing.
+/// Asserts that the command fails with this code, prints all of `parts` on standard error, and runs
+/// nothing.
 fn refused(tree: &Fixture, args: &[&str], code: i32, parts: &[&str]) {
     let ran = tree.run(args);
     assert_eq!(ran.code(), Some(code), "{args:?}: {}", ran.all());

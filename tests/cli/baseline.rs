@@ -1,4 +1,4 @@
-//! `--baseline`: whether failures are new.
+//! Tests of `--baseline`, which distinguishes new failures from pre-existing ones.
 
 use std::process::Command;
 
@@ -30,11 +30,11 @@ fn failures_are_new_already_failing_or_flaky() {
         ("fine", "echo $OLD. >>fine"),
     ]);
     let lines = [
-        "broken (default)\n  ended with exit code 1\n  Baseline: new.",
-        "old (default)\n  ended with exit code 1\n  Baseline: already failing.",
-        "worse (default)\n  ended by signal 11 (SIGSEGV)\n  Baseline: new.",
+        "broken (default)\n  exited with code 1\n  Baseline: new.",
+        "old (default)\n  exited with code 1\n  Baseline: already failing.",
+        "worse (default)\n  killed by signal 11 (SIGSEGV)\n  Baseline: new.",
         "^^^\n\n  Baseline: new.",
-        "flaky (default)\n  ended with exit code 1\n  Baseline: flaky.",
+        "flaky (default)\n  exited with code 1\n  Baseline: flaky.",
         "Failures compared with the baseline: 3 new; 1 already failing; 1 flaky.",
         "1 passed, 5 failed",
     ];
@@ -121,13 +121,13 @@ fn a_baseline_that_fails_the_tests_that_pass_is_refused() {
     tree.program("old/d8", "#!/bin/sh\nexit 1\n");
     let lines = [
         "Baseline: not compared, as the baseline has passed no test.",
-        "the baseline is refused",
-        "(2 of 2), such as mjsunit/b (default): ended with exit code 1",
+        "the baseline was rejected",
+        "(2 of 2), such as mjsunit/b (default): exited with code 1",
     ];
     says(&with_baseline_ok(&tree, &words), 5, &lines);
     let junit = text(&tree, "junit.xml");
     assert!(
-        junit.contains("the baseline is refused") && !junit.contains("tolerated"),
+        junit.contains("the baseline was rejected") && !junit.contains("tolerated"),
         "{junit}"
     );
     says(
@@ -156,7 +156,7 @@ fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
     }
     let lines = [
         // The source has changed since the build, so none of it is shown.
-        "CRASH  mjsunit/moved (default)\n  ended by signal 11 (SIGSEGV)\n\n    at parse",
+        "CRASH  mjsunit/moved (default)\n  killed by signal 11 (SIGSEGV)\n\n    at parse",
         "at main ",
         "1 new; 2 already failing",
     ];
@@ -193,7 +193,7 @@ fn a_baseline_that_does_not_start_tolerates_nothing() {
     says(
         &with("test"),
         2,
-        &["has none of the programs of these tests: d8"],
+        &["contains none of the programs that these tests need: d8"],
     );
     says(&with("test/mjsunit/a.js"), 2, &["a.js is not a program"]);
     says(

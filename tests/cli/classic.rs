@@ -1,4 +1,4 @@
-//! Trees of V8 3 to 5 through the real binary, and the options for them.
+//! End-to-end tests of V8 3 to 5 trees and the options specific to them.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What people see of a run in our own styles, on terminals and in a pipe.
+//! Console output in Flotilla's native progress styles, on a terminal and in a pipe.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! `runner diff`, through the real binary.
+//! End-to-end tests of `runner diff`.
 
 use std::fs;
 use std::path::Path;
@@ -44,10 +44,10 @@ fn two_runs_of_a_tree_are_compared() {
     let ran = diff(&[&old, &new], &[]);
     let expected = "\
 2 newly failing:
-  mjsunit/freshly-broken (default): FAIL (it was not run)
-  mjsunit/worse (default): CRASH (it was PASS)
+  mjsunit/freshly-broken (default): FAIL (was not run)
+  mjsunit/worse (default): CRASH (was PASS)
 1 newly passing:
-  mjsunit/better (default): it was FAIL
+  mjsunit/better (default): was FAIL
 1 still failing.
 1 no longer run:
   mjsunit/gone (default)
@@ -77,7 +77,8 @@ fn two_runs_of_a_tree_are_compared() {
     );
 }
 
-/// `runner diff` called a test that is expected to fail newly passing, and the other way round newly failing.
+/// `runner diff` called a test that is expected to fail newly passing, and the other way round
+/// newly failing.
 #[test]
 fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
     let tree = Fixture::with(&[
@@ -107,11 +108,11 @@ fn a_change_of_expectations_is_neither_a_failure_nor_a_pass() {
     let ran = diff(&[&old, &new], &[]);
     let expected = "\
 1 newly failing:
-  mjsunit/breaks (default): XFAIL (it was PASS)
+  mjsunit/breaks (default): XFAIL (was PASS)
 1 no longer expected:
-  mjsunit/passes (default): XPASS (it was PASS)
+  mjsunit/passes (default): XPASS (was PASS)
 1 now expected:
-  mjsunit/fails (default): XFAIL (it was FAIL)
+  mjsunit/fails (default): XFAIL (was FAIL)
 1 now skipped:
   mjsunit/later (default): skipped: later
 ";
@@ -156,9 +157,9 @@ fn v8s_own_files_are_compared_and_their_gaps_noted() {
     let ran = diff(&[&tree.path("old.json"), &tree.path("new.json")], &[]);
     let expected = "\
 1 newly failing:
-  mjsunit/b (default): TIMEOUT (it was as expected or not run)
+  mjsunit/b (default): TIMEOUT (was as expected or not run)
 1 no longer unexpected:
-  mjsunit/a (default): as expected or not run (it was FAIL)
+  mjsunit/a (default): as expected or not run (was FAIL)
 Note: the older file does not distinguish tests that ran as expected from tests that did not run.
 Note: the newer file does not distinguish tests that ran as expected from tests that did not run.
 ";

@@ -1,4 +1,4 @@
-//! `--expectations`: files that override the suites' own status files, in three forms.
+//! Tests of `--expectations`: files in three formats that override the suites' status files.
 
 use std::fs;
 
@@ -167,7 +167,7 @@ fn the_configuration_of_another_runner_is_refused() {
         &ran,
         5,
         &[
-            "test262.conf:2:1: expected a test: a plain list has no lines `[section]` or `key=value`",
+            "test262.conf:2:1: expected a test: a plain list cannot contain `[section]` or `key=value` lines",
         ],
     );
 }
@@ -317,7 +317,7 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
     assert!(
         fs::read_to_string(&list)
             .unwrap()
-            .contains("# The run ended early")
+            .contains("# The run stopped early")
     );
 }
 
@@ -357,7 +357,8 @@ fn modes_are_written_apart_where_they_differ() {
     );
 }
 
-/// Regression: the list said nothing of a test that is expected to fail and passes, which stayed unexpected.
+/// Regression: the list said nothing of a test that is expected to fail and passes, which stayed
+/// unexpected.
 #[test]
 fn a_written_list_expects_what_passed_unexpectedly() {
     let tree = Fixture::with(&[("fixed", "exit 0")]);
@@ -386,7 +387,8 @@ fn updated(tree: &Fixture, tests: &[&str]) -> Vec<String> {
         .collect()
 }
 
-/// Regression: a run of some tests dropped the entries of all others, comments, and marks such as SLOW.
+/// Regression: a run of some tests dropped the entries of all others, comments, and marks such as
+/// SLOW.
 #[test]
 fn only_unexpected_outcomes_change_a_list() {
     let tree = Fixture::with(&[

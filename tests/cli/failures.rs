@@ -1,4 +1,4 @@
-//! How failures are shown, through the real binary: the output of tests, many failures, the command that runs them again,
+//! How failures are reported: test output, large numbers of failures, the command to rerun them,
 //! and GitHub Actions.
 
 use std::fs;
@@ -128,7 +128,7 @@ fn many_failures_are_grouped_and_shown_in_part_on_a_terminal() {
     let pasted = |command: String| Ran(tree.shell(&command));
     let page = tree.path("page.html");
     let to_file = format!("--html={}", page.display());
-    let written = pasted(command(&text, "See all in the browser").replace("--open", &to_file));
+    let written = pasted(command(&text, "View all failures").replace("--open", &to_file));
     assert!(page.exists(), "{}", written.all());
     let again = pasted(command(&text, "Rerun the 45 failures") + " --show-output=failed");
     assert!(

@@ -1,4 +1,5 @@
-//! No pass without a test, and no verdict about stale content: situations in which a run could look better than it is.
+//! Situations in which a run could look better than it is: passing without running a test, or
+//! reporting results for stale content.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,7 +9,8 @@ use std::process::Command;
 use proptest::prelude::*;
 use support::{Fixture, Ran, runner_path, says};
 
-/// A GoogleTest binary with the tests `A.Good` and `A.Exits`, which obeys variables as the real one does.
+/// A GoogleTest binary with the tests `A.Good` and `A.Exits`, which obeys variables as the real one
+/// does.
 const UNITS: &str = r#"#!/bin/sh
 only=${GTEST_FILTER:-${TESTBRIDGE_TEST_ONLY:-*}}
 for arg; do case $arg in --gtest_filter=*) only=${arg#*=};; --gtest_list_tests) list=1;; esac; done
@@ -90,7 +92,7 @@ fn a_shard_that_only_the_environment_asks_for_is_announced() {
     says(
         &Ran(command.output().unwrap()),
         0,
-        &["only shard 1 of 2, as GTEST_SHARD_INDEX"],
+        &["only shard 1 of 2, due to GTEST_SHARD_INDEX"],
     );
 }
 
@@ -107,7 +109,7 @@ fn a_missing_expected_file_hides_no_crash() {
         &tree.run(&["s/aborts"]),
         1,
         &[
-            "CRASH  s/aborts\n  ended by signal 6 (SIGABRT)",
+            "CRASH  s/aborts\n  killed by signal 6 (SIGABRT)",
             "the stack",
         ],
     );
@@ -190,7 +192,8 @@ fn annotations_name_files_relative_to_a_workspace_that_is_a_link() {
 
 #[test]
 fn a_failure_that_only_a_peer_has_is_in_every_report() {
-    // Peers do not get the runner's environment. Tests here wait until the peer has ended one test and begins the next.
+    // Peers do not get the runner's environment. Tests here wait until the peer has ended one test
+    // and begins the next.
     let meeting = Fixture::new();
     let script = r#"[ -n "$BEGUN" ] || { echo the clue; exit 1; }; until [ -e "$BEGUN" ]; do sleep 0.05; done"#;
     let tree = scripts(
@@ -245,7 +248,8 @@ fn a_worker_that_cannot_start_programs_fails_no_test() {
     says(&ran, 5, &["mounted noexec"]);
 }
 
-/// Nothing but its content tells the second file from the first: tmpfs does not notice writes through `mmap`.
+/// Nothing but its content tells the second file from the first: tmpfs does not notice writes
+/// through `mmap`.
 #[test]
 #[ignore = "needs root, namespaces, python3"]
 fn a_large_file_on_a_file_system_without_reliable_times_is_read_in_each_run() {
@@ -289,7 +293,8 @@ enum Kind {
     Test262,
 }
 
-/// Returns a tree whose tests `t0`, `t1`, ... pass, fail, or fail only the first time, for 0, 1 and 2.
+/// Returns a tree whose tests `t0`, `t1`, ... pass, fail, or fail only the first time, for 0, 1
+/// and 2.
 fn tree_of(kind: Kind, fates: &[u8]) -> Fixture {
     let tree = match kind {
         Kind::V8(9.., _) => Fixture::new(),

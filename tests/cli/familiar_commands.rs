@@ -1,4 +1,5 @@
-//! The words that people know from other runners, commands without arguments, help and completion.
+//! Commands familiar from other test runners, commands without arguments, help and shell
+//! completion.
 
 use std::fs;
 
@@ -74,7 +75,7 @@ fn no_report_overwrites_a_file_of_a_suite() {
         "--ci-test-completion",
     ] {
         let [of_file, of_suite] = match option {
-            "--write-expectations" => ["which names tests"; 2],
+            "--write-expectations" => ["which selects tests"; 2],
             _ => ["it is a file of the suite mjsunit", "it is a suite"],
         };
         says(&tree.subcommand(&[option, test]), 2, &[of_file]);
@@ -133,7 +134,10 @@ fn update_says_whether_a_new_run_would_be_green() {
     says(
         &tree.run(&["--update"]),
         1,
-        &["Created test/s/prints.out", "would still fail in 1 test"],
+        &[
+            "Created test/s/prints.out",
+            "would still have 1 failing test",
+        ],
     );
     tree.file("test/s/fails.sh", "echo 2");
     says(&tree.run(&["--update"]), 0, &["A new run would pass."]);

@@ -1,4 +1,4 @@
-//! The fork server of the built-in shell, through the real binary.
+//! End-to-end tests of the built-in shell's fork server.
 
 #![cfg(target_os = "linux")]
 

@@ -1,9 +1,11 @@
-//! Suites whose tests are compared with a text: streams, replacements, input, directories and comments.
+//! Tests of suites with expected output: streams, replacements, standard input, working directories
+//! and expectation comments.
 
 use support::runs::text;
 use support::{Fixture, says};
 
-/// Creates a project whose directory `tests` is a suite of shell scripts, with these further settings.
+/// Creates a project whose directory `tests` is a suite of shell scripts, with these further
+/// settings.
 fn project(settings: &str) -> Fixture {
     let tree = Fixture::empty();
     let head = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n";
@@ -196,7 +198,11 @@ fn settings_that_would_check_less_than_they_say_are_refused_with_their_line() {
             6,
             "lacks {file}",
         ),
-        ("stdin = '{file}.typo'".into(), 4, "no test has this file"),
+        (
+            "stdin = '{file}.typo'".into(),
+            4,
+            "does not exist for any test",
+        ),
         (
             "fresh-dir = true\n[[override]]\nfiles = '*'\ncommand = 'sh tests/a.sh {file}'".into(),
             7,
@@ -211,12 +217,12 @@ fn settings_that_would_check_less_than_they_say_are_refused_with_their_line() {
         (
             "judge.expected = 'out'\njudge.comment = [{ pattern = 'a', stdout = '' }]".into(),
             4,
-            "already give",
+            "already specified by comments",
         ),
         (
             "[[override]]\nfiles = 'gone.sh'\ncommand = 'cat {file}'".into(),
             4,
-            "matches the file of no test",
+            "matches no test file",
         ),
     ] {
         let tree = project(&settings);

@@ -1,4 +1,4 @@
-//! What a run learns from earlier runs, through the real binary.
+//! End-to-end tests of the history, and of how a run uses the results of earlier runs.
 
 use std::fs;
 use std::path::PathBuf;
@@ -26,8 +26,8 @@ fn run(tree: &Fixture, args: &[&str]) -> Ran {
     ran
 }
 
-/// Runs the tree, and returns its tests with their seconds, the longest first. A busy machine adds to every `sleep`, so
-/// the history is compared with these.
+/// Runs the tree, and returns its tests with their seconds, the longest first. A busy machine adds
+/// to every `sleep`, so the history is compared with these.
 fn measure(tree: &Fixture, args: &[&str]) -> (Ran, Vec<String>, Vec<f64>) {
     let file = tree.path("r.json");
     let ran = run(
@@ -84,8 +84,8 @@ fn the_longest_of_the_last_run_come_first() {
     let out = second.stdout();
     let said = out.lines().find(|line| line.starts_with(&start)).unwrap();
     let (_, estimate) = said.split_once("(est. ").unwrap();
-    // The history keeps whole milliseconds. The scheduler keeps those as one of three steps for each
-    // doubling, and shows the middle of the step.
+    // The history keeps whole milliseconds. The scheduler keeps those as one of three steps for
+    // each doubling, and shows the middle of the step.
     let millis = (seconds[0] * 1000.0).floor();
     let step = (3.0 * millis.log2()).floor();
     let middle = ((step + 0.5) / 3.0).exp2() / 1000.0;
@@ -324,7 +324,7 @@ const CONFIGURATION: &str =
     "x64.release with d8 pointer_compression pointer_compression_shared_cage webassembly";
 
 /// Runs `runner history` on this tree, with `args` first.
-fn recall(tree: &Fixture, args: &[&str]) -> Ran {
+fn run_history_command(tree: &Fixture, args: &[&str]) -> Ran {
     let root = tree.root();
     let all = [
         &["history"],
@@ -350,11 +350,11 @@ fn told(ran: &Ran) -> Vec<String> {
 #[test]
 fn the_slowest_tests_are_listed_in_order() {
     let tree = tree();
-    let none = recall(&tree, &["slowest"]);
+    let none = run_history_command(&tree, &["slowest"]);
     assert_eq!(none.code(), Some(2), "{}", none.all());
     assert!(none.stderr().contains("no history: "), "{}", none.all());
     let (_, longest, seconds) = measure(&tree, &[]);
-    let all = recall(&tree, &["slowest"]);
+    let all = run_history_command(&tree, &["slowest"]);
     assert_eq!(
         (all.code(), told(&all).len()),
         (Some(0), 4),
@@ -375,7 +375,7 @@ fn the_slowest_tests_are_listed_in_order() {
             .unwrap(),
         seconds[0],
     );
-    let two = recall(&tree, &["slowest", "-n", "2"]);
+    let two = run_history_command(&tree, &["slowest", "-n", "2"]);
     assert_eq!(
         (
             told(&two).len(),
@@ -388,11 +388,14 @@ fn the_slowest_tests_are_listed_in_order() {
     let mut chosen = told(&all);
     chosen.retain(|name| name == "c" || name == "d");
     assert_eq!(
-        told(&recall(&tree, &["slowest", "mjsunit/c", "mjsunit/d*"])),
+        told(&run_history_command(
+            &tree,
+            &["slowest", "mjsunit/c", "mjsunit/d*"]
+        )),
         chosen
     );
     assert_eq!(
-        told(&recall(&tree, &["slowest", "webkit"])),
+        told(&run_history_command(&tree, &["slowest", "webkit"])),
         [] as [&str; 0]
     );
 }
@@ -402,7 +405,7 @@ fn all_configurations_are_listed_unless_one_is_selected() {
     let tree = tree();
     run(&tree, &[]);
     run(&tree, &["--extra-flags=--jitless", "mjsunit/a"]);
-    let all = recall(&tree, &["slowest"]);
+    let all = run_history_command(&tree, &["slowest"]);
     let headings: Vec<String> = all
         .stdout()
         .lines()
@@ -418,14 +421,14 @@ fn all_configurations_are_listed_unless_one_is_selected() {
         "{}",
         all.all()
     );
-    let one = recall(&tree, &["slowest", "--extra-flags=--jitless"]);
+    let one = run_history_command(&tree, &["slowest", "--extra-flags=--jitless"]);
     assert_eq!(
         (told(&one), one.stdout().lines().count()),
         (vec!["a".to_owned()], 2),
         "{}",
         one.all()
     );
-    let other = recall(&tree, &["slowest", "--gc-stress"]);
+    let other = run_history_command(&tree, &["slowest", "--gc-stress"]);
     assert_eq!(other.code(), Some(2), "{}", other.all());
     let said = format!(
         "no history of this configuration ({CONFIGURATION} --gc-stress); available: {CONFIGURATION}; \
@@ -446,7 +449,7 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
         ])
     };
     run(&tree);
-    let none = recall(&tree, &["changed"]);
+    let none = run_history_command(&tree, &["changed"]);
     assert!(
         none.stdout().contains("no changed outcomes"),
         "{}",
@@ -457,10 +460,13 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
     tree.test("b", "[ -e \"$0.ran\" ] || { : >\"$0.ran\"; exit 1; }");
     let ran = run(&tree);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    let changed = recall(&tree, &["changed"]);
+    let changed = run_history_command(&tree, &["changed"]);
     assert_snapshot!("changed_outcomes", tree.transcript(&changed));
-    assert_snapshot!("flaky_tests", tree.transcript(&recall(&tree, &["flaky"])));
-    let flaky = recall(&tree, &["flaky", "--json"]);
+    assert_snapshot!(
+        "flaky_tests",
+        tree.transcript(&run_history_command(&tree, &["flaky"]))
+    );
+    let flaky = run_history_command(&tree, &["flaky", "--json"]);
     let value: serde_json::Value = serde_json::from_slice(&flaky.0.stdout).unwrap();
     let b = &value.as_array().unwrap()[0];
     assert_eq!(
@@ -491,7 +497,7 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
     // The tests do what they did before, which is expected now.
     tree.status("[[ALWAYS, {'marked': [FAIL]}]]");
     run(&tree);
-    let changed = recall(&tree, &["changed"]);
+    let changed = run_history_command(&tree, &["changed"]);
     assert!(
         changed
             .stdout()
@@ -501,17 +507,23 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
     );
     tree.test("edited", "exit 0");
     run(&tree);
-    let flaky = recall(&tree, &["flaky"]);
+    let flaky = run_history_command(&tree, &["flaky"]);
     assert_eq!(told(&flaky), ["by-itself"], "{}", flaky.all());
     let said = "mjsunit/by-itself (default): outcome changed once with the same test and engine; \
                 4 runs, 3 unexpected\n";
     assert!(flaky.stdout().contains(said), "{}", flaky.all());
     assert_eq!(
-        told(&recall(&tree, &["flaky", "mjsunit/by-itself (default)"])),
+        told(&run_history_command(
+            &tree,
+            &["flaky", "mjsunit/by-itself (default)"]
+        )),
         ["by-itself"]
     );
     assert_eq!(
-        told(&recall(&tree, &["flaky", "mjsunit/by-itself (stress)"])),
+        told(&run_history_command(
+            &tree,
+            &["flaky", "mjsunit/by-itself (stress)"]
+        )),
         [] as [&str; 0]
     );
 }
@@ -520,14 +532,18 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
 fn a_word_that_is_neither_a_list_nor_a_test_is_refused() {
     let tree = Fixture::with(&[("a", "true")]);
     support::says(&tree.run(&[]), 0, &[]);
-    support::says(&recall(&tree, &["fastest"]), 2, &["matches fastest"]);
+    support::says(
+        &run_history_command(&tree, &["fastest"]),
+        2,
+        &["matches fastest"],
+    );
 }
 
 #[test]
 fn an_unreadable_history_is_reported() {
     let tree = tree();
     tree.file("out/.flotilla/history.sqlite", "no database ".repeat(1000));
-    let ran = recall(&tree, &["slowest"]);
+    let ran = run_history_command(&tree, &["slowest"]);
     assert_eq!(
         (ran.code(), ran.stdout().as_str()),
         (Some(5), ""),

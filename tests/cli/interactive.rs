@@ -1,4 +1,4 @@
-//! While a run goes on: keys, output that is shown at once, and the debugger.
+//! Interacting with a run in progress: key presses, live output and the debugger.
 
 use support::Fixture;
 use support::terminal::Terminal;
@@ -147,7 +147,7 @@ fn a_debugger_runs_exactly_one_test() {
     let ran = tree.run(&["--debugger", "false"]);
     assert_eq!(ran.code(), Some(2), "{}", ran.all());
     let text = "--debugger runs a single test, but 2 are selected:\n  mjsunit/a (default)\n  mjsunit/b (default)\n\
-                Select one by its name: ";
+                help: select one by name: ";
     let stderr = ran.stderr();
     let (_, command) = stderr.split_once(text).expect(&stderr);
     let pasted = support::Ran(tree.shell(command));

@@ -1,4 +1,5 @@
-//! Working on known failures: seeing them, selecting those of one cause, and accepting results.
+//! The workflow for known failures: viewing them, selecting them by cause, and accepting new
+//! results.
 
 #![cfg(target_os = "linux")]
 
@@ -8,7 +9,8 @@ use support::runs::text;
 use support::terminal::Terminal;
 use support::{Fixture, Ran, json, says};
 
-/// Returns a project whose suite `s` has these scripts for the built-in shell, and an empty list of known failures.
+/// Returns a project whose suite `s` has these scripts for the built-in shell, and an empty list of
+/// known failures.
 fn project(tests: &[(&str, &str)]) -> Fixture {
     let tree = Fixture::empty();
     tree.file(
@@ -189,7 +191,7 @@ fn an_update_passes_unless_something_remains_or_it_has_the_name_of_v8() {
     says(
         &tree.subcommand(&["-u"]),
         1,
-        &["would still fail in 1 test"],
+        &["would still have 1 failing test"],
     );
 }
 

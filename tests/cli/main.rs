@@ -1,4 +1,5 @@
-//! The real `runner` on one machine: what it finds, runs, reports and records.
+//! End-to-end tests of the `runner` binary on one machine: discovery, execution, reporting and
+//! recording.
 
 #![cfg(target_os = "linux")]
 #![allow(
@@ -56,8 +57,8 @@ mod warm;
 mod watch;
 mod wpt;
 
-/// The word with which a script starts a process that is as hard to find as the backend allows: only Linux's own finds
-/// one that has left its group.
+/// The word with which a script starts a process that is as hard to find as the backend allows:
+/// only Linux's own finds one that has left its group.
 const DETACH: &str = if cfg!(feature = "portable") {
     ""
 } else {

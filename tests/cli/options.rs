@@ -1,5 +1,5 @@
-//! V8's options and kinds of build: several builds, repeats, sanitizers, predictable builds, expected files, old
-//! spellings.
+//! V8's options and build types: multiple builds, repeats, sanitizers, predictable builds,
+//! expected-output files and legacy option names.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -264,7 +264,7 @@ fn a_test_that_runs_a_thousand_times_says_how_often_it_failed_in_one_line() {
         "one failure of a kind is enough: {out}"
     );
     assert_eq!(
-        out.matches("exit code 1").count(),
+        out.matches("exited with code 1").count(),
         1,
         "the counts say the rest: {out}"
     );
@@ -653,7 +653,7 @@ fn a_test_that_allocates_otherwise_the_third_time_fails_with_both_hashes() {
     assert_eq!(names, ["mjsunit/other", "mjsunit/silent"]);
     assert!(
         ran.stdout().contains(
-            "run 3 printed \"### Allocations = 1\", the one before \"### Allocations = 0\""
+            "run 3 printed \"### Allocations = 1\", but the previous run printed \"### Allocations = 0\""
         )
     );
     assert!(!ran.all().contains("not checked"));
@@ -663,12 +663,11 @@ fn a_test_that_allocates_otherwise_the_third_time_fails_with_both_hashes() {
 fn all_runs_of_a_test_have_its_time_together() {
     let tree = predictable();
     tree.test("slow", "echo '### Allocations = 1'; sleep 2");
-    // Predictable builds get four times the time limit: four seconds, in which two runs end.
+    // Predictable builds get four times the timeout: four seconds, enough for two runs.
     let ran = tree.run(&["mjsunit/slow", "-t", "1"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     assert!(
-        ran.stdout()
-            .contains("exceeded the time limit of 4 s in run "),
+        ran.stdout().contains("timed out after 4 s in run "),
         "{}",
         ran.stdout()
     );

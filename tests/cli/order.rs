@@ -166,6 +166,6 @@ fn a_named_change_that_cannot_be_used_is_an_error_or_a_warning() {
     says(
         &tree.run(&["--changes=--output=x"]),
         2,
-        &["does not begin with '-'"],
+        &["cannot start with '-'"],
     );
 }

@@ -1,4 +1,4 @@
-//! What tests print, through the real binary: judged whole, kept in part, and shown without harm.
+//! Test output is judged in full, stored only in part, and sanitized for display.
 
 use std::process::Command;
 
@@ -186,7 +186,8 @@ fn the_bar_lets_no_test_control_the_terminal() {
     );
 }
 
-/// Regression: in long output that is not ASCII, a long match of a pattern with `\b` was missed, and the test passed.
+/// Regression: in long output that is not ASCII, a long match of a pattern with `\b` was missed,
+/// and the test passed.
 #[test]
 fn a_match_that_may_be_too_long_to_be_found_is_no_pass() {
     let tree = Fixture::new();
@@ -196,7 +197,7 @@ fn a_match_that_may_be_too_long_to_be_found_is_no_pass() {
         tree.file("test/own/suite.toml", format!("{suite} = '{pattern}'\n"));
         let ran = tree.run(&["own", "--max-output=1000"]);
         assert_eq!(
-            (ran.code(), ran.stdout().contains("needs all of it")),
+            (ran.code(), ran.stdout().contains("needs the full output")),
             (Some(code), code == 1),
             "{}",
             ran.all()

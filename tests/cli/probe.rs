@@ -1,4 +1,4 @@
-//! test262 on shells that have no host, and `runner host`.
+//! Running test262 on shells without a host definition, and `runner host`.
 
 use std::fs;
 
@@ -21,11 +21,14 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     says(
         &ran,
         1,
-        &["a probe did not find these in ", "modules, Intl"],
+        &[
+            "tests are skipped if they need features that a probe did not find in ",
+            "modules, Intl",
+        ],
     );
     let mut compared = 0;
-    // This shell reports an unhandled rejection just like an exception, and in a single file the harness is strict too.
-    // No host can mend that, so these tests fail.
+    // This shell reports an unhandled rejection just like an exception, and in a single file the
+    // harness is strict too. No host can fix that, so these tests fail.
     let beyond_any_host = |line: &str| {
         line.starts_with("test262/built-ins/Array/unhandled ")
             || line.starts_with("test262/language/directive ") && line.contains("strict")
@@ -62,7 +65,7 @@ fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_she
     says(&run("TypeError", "null.x;"), 0, &["1 passed"]);
     let own = "throw new Test262Error('x');";
     says(&run("Test262Error", own), 0, &["1 passed"]);
-    says(&run("TypeError", THROWS_TEXT), 1, &["only reads like one"]);
+    says(&run("TypeError", THROWS_TEXT), 1, &["only looks like one"]);
     for (kind, code) in [
         ("TypeError", "class E extends TypeError {} throw new E();"),
         ("TypeError", "try { null.x; } catch (e) { throw '' + e; }"),
@@ -78,7 +81,7 @@ fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_she
 }
 
 #[test]
-fn a_raw_test_is_sealed_by_a_file_before_it_or_is_skipped() {
+fn a_raw_test_is_tagged_by_a_preceding_file_or_is_skipped() {
     let tree = with_shell(checkout(), "cat \"$@\" > \"$1.js\"; exec $JS \"$1.js\"");
     let start =
         "can-block = false\nerror = '(?P<type>\\w*Error): '\nerror-type = 'name'\n[script]\n";
@@ -89,7 +92,7 @@ fn a_raw_test_is_sealed_by_a_file_before_it_or_is_skipped() {
     tree.file("two.toml", format!("{start}{two}"));
     let run = |host, code| run_negative(&tree, &["--host", host], "raw", "TypeError", code);
     says(&run("two.toml", "null.x;"), 0, &["1 passed"]);
-    says(&run("two.toml", THROWS_TEXT), 1, &["only reads like one"]);
+    says(&run("two.toml", THROWS_TEXT), 1, &["only looks like one"]);
     says(
         &run("one.toml", THROWS_TEXT),
         2,
@@ -118,7 +121,7 @@ fn a_host_must_say_truly_where_the_type_of_an_error_comes_from() {
 
     let check = |host| tree.subcommand(&["host", "check", "./myjs", "--host", host]);
     says(&check("silent.toml"), 0, &["lacks `error-type`"]);
-    let lookalike = "no   the output tells a TypeError from a text that reads like one";
+    let lookalike = "no   a thrown string is not mistaken for a TypeError";
     says(
         &check("wrong.toml"),
         1,
@@ -138,7 +141,7 @@ fn without_capture_the_smoke_tests_of_a_shell_stay_unseen() {
 #[test]
 fn nothing_passes_on_a_shell_that_cannot_tell_a_failure() {
     for (script, reason) in [
-        ("exec sleep 100", "did not end"),
+        ("exec sleep 100", "did not finish"),
         ("kill -SEGV $$", "signal 11"),
         ("cat", "standard input"),
         (
@@ -170,7 +173,7 @@ fn a_written_host_is_that_of_the_probe_and_can_be_checked() {
     says(
         &tree.subcommand(&["host", "init", "./myjs"]),
         2,
-        &["host.toml exists"],
+        &["host.toml already exists"],
     );
     let list = |more: &[&str]| {
         tree.subcommand(&[&["list", "--shell", "./myjs"], more].concat())

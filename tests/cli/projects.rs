@@ -1,4 +1,5 @@
-//! Somebody's own repository as the tree: `runner init`, test262 within it, lists of skips, and GoogleTest binaries.
+//! Using `runner` in a user's own repository: `runner init`, a nested test262, skip lists and
+//! GoogleTest binaries.
 
 use std::fs;
 
@@ -35,7 +36,7 @@ fn run_in(tree: &Fixture, dir: &str, args: &[&str]) -> Ran {
 fn three_commands_lead_from_a_repository_to_a_green_run() {
     let tree = project();
     tree.program("build/unit_tests", GTEST);
-    // No list excuses a test that cannot be put together.
+    // A test that cannot be assembled fails even if it is listed as a known failure.
     for name in ["include-missing", "not-yaml"] {
         fs::remove_file(tree.path(&format!("vendor/test262/test/built-ins/Array/{name}.js")))
             .unwrap();
@@ -85,7 +86,11 @@ fn init_overwrites_nothing_and_names_the_command_that_fetches_a_submodule() {
     says(&tree.subcommand(&["init"]), 0, &[fetch]);
     says(&tree.subcommand(&[]), 5, &[fetch]);
     tree.file("runner.toml", "# mine\n");
-    says(&tree.subcommand(&["init"]), 2, &["runner.toml exists"]);
+    says(
+        &tree.subcommand(&["init"]),
+        2,
+        &["runner.toml already exists"],
+    );
     for name in ["runner.toml", "known-failures.txt"] {
         assert_eq!(fs::read_to_string(tree.path(name)).unwrap(), "# mine\n");
     }
@@ -218,12 +223,12 @@ fn a_google_test_binary_needs_no_file_and_no_other_program_is_run() {
     says(
         &tree.subcommand(&["./build/deploy"]),
         2,
-        &["is no GoogleTest binary"],
+        &["is not a GoogleTest binary"],
     );
     says(
         &tree.subcommand(&["--gtest", "build/deploy"]),
         2,
-        &["is no GoogleTest binary"],
+        &["is not a GoogleTest binary"],
     );
     assert!(!tree.path("deployed").exists());
 }

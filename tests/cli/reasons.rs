@@ -1,4 +1,4 @@
-//! The reasons of failures in all reports, their groups, and the HTML report of a run.
+//! Failure reasons in all reports, grouping by reason, and the HTML report of a run.
 
 use std::fs;
 
@@ -144,8 +144,7 @@ fn the_page_names_the_commit_says_since_when_a_test_fails_and_compares_only_comm
     let since = |test: &str| &data["texts"][data["failures"][test][1].as_u64().unwrap() as usize];
     let of_a = since("0").as_str().unwrap();
     assert!(
-        of_a.starts_with("Fails for the first time. Last passed in run 1 of")
-            && of_a.contains(&good),
+        of_a.starts_with("New failure. Last passed in run 1 of") && of_a.contains(&good),
         "{of_a}"
     );
     assert_eq!(since("1"), "");

@@ -7,7 +7,8 @@ use support::{Fixture, Ran, runner_path, says};
 
 const SUITE: &str = "kind = 'list'\nrecords = true\nlist = 'sh {suite}/list.sh'\n";
 
-/// Creates a tree with the suite `s`, which has these further keys, and whose lister prints these records.
+/// Creates a tree with the suite `s`, which has these further keys, and whose lister prints these
+/// records.
 fn suite(keys: &str, records: impl Fn(&str) -> Vec<Value>) -> Fixture {
     let tree = Fixture::empty();
     tree.file("test/s/suite.toml", format!("{SUITE}{keys}"));
@@ -264,7 +265,7 @@ fn an_invalid_record_is_an_error_with_its_line() {
         (r#"{"name": "b", "comm"#, "EOF while parsing"),
         ("Loading...", "expected value"),
         (r#"{"name": "b", "command": ["true"], "variant": "a,b"}"#, "the name of a variant"),
-        (r#"{"name": "b", "command": ["true"], "timeout": 0}"#, "more than 0"),
+        (r#"{"name": "b", "command": ["true"], "timeout": 0}"#, "greater than 0"),
         (r#"{"name": "b", "command": ["true"], "outcomes": "FALE"}"#, "FALE"),
         (r#"{"name": "b", "command": ["true"], "env": {"A=B": ""}}"#, "environment variable"),
         (r#"{"name": "b", "command": ["true"], "inputs": ["../a"]}"#, "outside the root"),
@@ -281,7 +282,7 @@ fn an_invalid_record_is_an_error_with_its_line() {
     }
     tree.file("test/s/records", first.to_string());
     for (lister, message) in [
-        ("cat test/s/records; exit 1", "exit code 1"),
+        ("cat test/s/records; exit 1", "exited with code 1"),
         ("", "lists no tests"),
     ] {
         tree.file("test/s/list.sh", lister);

@@ -1,4 +1,5 @@
-//! The samples that released versions have left in tests/released. Never change them: users have such files too.
+//! Checks that the sample files written by released versions (tests/released) are still readable.
+//! Never change the samples: users have such files too.
 
 use std::fs;
 

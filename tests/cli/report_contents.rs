@@ -1,4 +1,4 @@
-//! What reports contain about each run, through the real binary: deadlines, differences, memory, shards, logs.
+//! The details that reports contain about each run: deadlines, diffs, memory, shards and logs.
 
 use serde_json::{Value, json};
 use support::{Fixture, Ran, json};
@@ -150,7 +150,7 @@ fn a_long_difference_is_shown_in_part() {
     );
     let out = ran.stdout();
     assert!(
-        out.contains("    -9\n    ...\n    +1000\n") && out.contains("Left out: 182 lines"),
+        out.contains("    -9\n    ...\n    +1000\n") && out.contains("... and 182 more lines"),
         "{out}"
     );
 }

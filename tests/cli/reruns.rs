@@ -1,5 +1,5 @@
-//! Reruns of failed tests: flaky tests in every report, limits, rounds, and the failures of the last run; through the
-//! real binary.
+//! Rerunning failed tests: flaky tests in every report, limits, rounds, and the failures of the
+//! previous run.
 
 use std::fs;
 
@@ -7,8 +7,8 @@ use insta::assert_snapshot;
 use serde_json::Value;
 use support::{Fixture, Ran, json};
 
-/// Returns a test that fails this many times before it passes, and prints the number of the attempt. It counts in a
-/// file beside it.
+/// Returns a test that fails this many times before it passes, and prints the number of the
+/// attempt. It counts in a file beside it.
 fn fails(times: u32) -> String {
     format!(
         "n=$(cat \"$0.count\" 2>/dev/null || echo 0); n=$((n + 1)); echo $n >\"$0.count\"; echo \"time \
@@ -329,7 +329,7 @@ fn rounds_end_with_the_time_for_all_of_them_and_with_an_interrupt() {
     assert!(ran.stdout().contains("Round 2:"), "{}", ran.all());
     assert!(
         ran.stdout()
-            .contains(" rounds: no unexpected outcome before --total-timeout-sec was over.")
+            .contains(" rounds: no unexpected result before --total-timeout-sec expired.")
     );
     let running = tree.start(&[
         "-j1",
@@ -344,7 +344,8 @@ fn rounds_end_with_the_time_for_all_of_them_and_with_an_interrupt() {
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
     let ran = Ran(running.wait_with_output().unwrap());
     assert_eq!(ran.code(), Some(3), "{}", ran.all());
-    // While the next round lists its tests, a signal ends the program at once, with the summary of that round.
+    // While the next round lists its tests, a signal ends the program at once, with the summary of
+    // that round.
     let says_so =
         |last: &str| last.ends_with(": interrupted.") || last.contains("were listed (interrupted)");
     assert!(
@@ -456,8 +457,8 @@ fn what_needs_the_history_is_refused_without_it() {
     );
 }
 
-/// Regression: the end named --exit-after-n-failures, which was not given, and only the failed tests, although the command
-/// also runs the others.
+/// Regression: the end named --exit-after-n-failures, which was not given, and only the failed
+/// tests, although the command also runs the others.
 #[test]
 fn the_end_of_an_early_end_names_what_is_true() {
     let tree = tree(&[("a", 9), ("b", 0)]);
@@ -521,7 +522,8 @@ fn rerun_failed_also_runs_tests_that_did_not_run() {
     );
 }
 
-/// From the second round on, nothing had failed the last time, and the rounds went on for ever without a test.
+/// From the second round on, nothing had failed the last time, and the rounds went on for ever
+/// without a test.
 #[test]
 fn what_failed_is_repeated_until_it_fails_again() {
     let tree = tree(&[("a", 0), ("b", 1)]);

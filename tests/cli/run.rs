@@ -1,4 +1,4 @@
-//! Running tests through the real binary: verdicts, reports, output, deadlines.
+//! Basic end-to-end runs: results, reports, output and deadlines.
 
 use insta::assert_snapshot;
 use serde_json::json;
@@ -73,7 +73,7 @@ fn a_deadline_ends_the_whole_group() {
     let ran = tree.run(&["-t1"]);
     assert_eq!(ran.code(), Some(1));
     assert!(
-        ran.stdout().contains("exceeded the time limit of 1 s"),
+        ran.stdout().contains("timed out after 1 s"),
         "{}",
         ran.stdout()
     );

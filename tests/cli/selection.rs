@@ -1,5 +1,5 @@
-//! Choosing tests besides TESTS, through the real binary: `--exclude`, `--filter`, `--shuffle`, and words that may mean a
-//! suite or a subcommand.
+//! Selecting tests by means other than TESTS: `--exclude`, `--filter` and `--shuffle`. Also covers
+//! arguments that could be either a suite or a subcommand.
 
 use std::fs;
 use std::path::Path;
@@ -292,7 +292,7 @@ fn tests_whose_files_changed_can_be_selected() {
     says(
         &tree.run(&["-E", "changed(--output=x)"]),
         2,
-        &["does not begin with '-'"],
+        &["cannot start with '-'"],
     );
     tree.test("a", "exit 0 # changed");
     tree.file("test/own/new.sh", "");
@@ -354,7 +354,8 @@ fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
     assert_eq!(ran.stdout(), "mjsunit/a (default)\n", "{}", ran.all());
 }
 
-/// Regression: edits behind a link, in a submodule, and in repositories within the tree were missed.
+/// Regression: edits behind a link, in a submodule, and in repositories within the tree were
+/// missed.
 #[test]
 fn changes_in_other_repositories_and_behind_links_are_found() {
     let tree = tree();
@@ -405,14 +406,15 @@ fn a_range_of_revisions_is_refused() {
             &ran,
             2,
             &[
-                &format!("'{range}' is a range: name one revision"),
+                &format!("'{range}' is a range: specify a single revision"),
                 "\n            ^",
             ],
         );
     }
 }
 
-/// Regression: with an unset variable, `runner "$TESTS"` ran all tests, and `--exclude "$SLOW"` left out all.
+/// Regression: with an unset variable, `runner "$TESTS"` ran all tests, and `--exclude "$SLOW"`
+/// left out all.
 #[test]
 fn an_empty_name_is_refused() {
     let tree = tree();

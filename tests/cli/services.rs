@@ -1,4 +1,4 @@
-//! The `service` of a suite: a server that lives as long as the run.
+//! A suite's `service`: a server that runs for the duration of the run.
 
 use std::fs;
 
@@ -74,9 +74,9 @@ fn the_tests_of_a_dead_service_have_no_verdict() {
         5,
         &[
             "the service `sh tests/start.sh",
-            "exit code 3",
+            "exited with code 3",
             "1 passed",
-            "2 tests have no verdict",
+            "2 tests have no result",
         ],
     );
 }

@@ -1,4 +1,4 @@
-//! The built-in shell through the real binary: the behaviour of d8 that tests rely on.
+//! Checks that the built-in shell provides the d8 behaviour that tests rely on.
 
 use std::fs;
 use std::io::{Read as _, Write as _};

@@ -1,4 +1,5 @@
-//! `--stacks`: where tests crash and hang; and the variables that name a test's attempt.
+//! `--stacks`, which shows where tests crash or hang, and the environment variables that identify a
+//! test's attempt.
 
 use std::fs;
 use std::process::Command;
@@ -72,7 +73,7 @@ fn shows_the_deadlock(debugger: &str) {
     says(
         &ran,
         1,
-        &["Processes at the time limit:", process, "1 timed out"],
+        &["Processes at the timeout:", process, "1 timed out"],
     );
     if may_attach() {
         says(&ran, 1, &["guilty_left", "guilty_right"]);
@@ -91,7 +92,8 @@ fn shows_the_deadlock(debugger: &str) {
 
 fn shows_the_null_pointer(debugger: &str) {
     let tree = with_program(debugger, "-g");
-    // The width of the column depends on the names that the debugger has for the frames of the C library.
+    // The width of the column depends on the names that the debugger has for the frames of the C
+    // library.
     let frames = [
         "(SIGSEGV)",
         "at guilty_store ",
@@ -99,7 +101,7 @@ fn shows_the_null_pointer(debugger: &str) {
         "at main ",
     ];
     says(&run(&tree, &["mjsunit/crash"]), 1, &frames);
-    let whole = format!("ran once more, in {debugger}, and crashed here:");
+    let whole = format!("was rerun in {debugger} and crashed here:");
     says(
         &run(&tree, &["mjsunit/crash", "--show-output=failed"]),
         1,
@@ -149,7 +151,7 @@ fn a_stripped_program_has_frames_without_names() {
     says(
         &run(&tree, &["mjsunit/crash"]),
         1,
-        &[" unnamed frames", "  ended by signal 11 (SIGSEGV)\n"],
+        &[" unnamed frames", "  killed by signal 11 (SIGSEGV)\n"],
     );
 }
 
@@ -164,7 +166,7 @@ fn a_crash_that_does_not_come_back_stays_a_crash_and_no_script_is_loaded() {
     says(
         &run(&tree, &["mjsunit/crash"]),
         1,
-        &["in gdb, and did not crash.", "1 crashed"],
+        &["in gdb and did not crash.", "1 crashed"],
     );
     assert!(!tree.path("loaded").exists());
 }
@@ -183,10 +185,7 @@ fn without_a_debugger_the_processes_remain_for_the_first_failures() {
             "--debugger 'gdb --args'",
         ],
     );
-    assert_eq!(
-        ran.stdout().matches("Processes at the time limit").count(),
-        1
-    );
+    assert_eq!(ran.stdout().matches("Processes at the timeout").count(), 1);
 }
 
 #[test]

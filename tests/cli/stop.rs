@@ -1,4 +1,4 @@
-//! Signals: nothing is left when the runner goes.
+//! Signal handling: the runner leaves nothing behind when it exits.
 
 use std::fs;
 use std::io::Read;
@@ -13,8 +13,8 @@ use support::{Fixture, Ran, json, until};
 
 use crate::DETACH;
 
-/// Creates a tree whose second test reports that it runs and then hangs, with one child in its group and one in a
-/// separate session. Both hold its output open.
+/// Creates a tree whose second test reports that it runs and then hangs, with one child in its
+/// group and one in a separate session. Both hold its output open.
 fn hanging() -> Fixture {
     let script =
         &format!("{DETACH} sleep 1000 &\nsleep 1000 &\ntouch \"$FIXTURE/runs\"\nsleep 1000");
@@ -44,7 +44,7 @@ fn ctrl_c_ends_the_run_with_a_partial_summary_and_exit_code_3() {
     assert_eq!(output.status.code(), Some(3));
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("Interrupted"), "{text}");
-    let unrun = "2 tests have no verdict (interrupted).\n";
+    let unrun = "2 tests have no result (interrupted).\n";
     assert!(text.contains(unrun), "{text}");
     assert!(!text.contains("mjsunit/c-last"), "{text}");
     assert!(
@@ -133,7 +133,8 @@ fn a_test_that_ended_in_time_while_the_runner_was_stopped_did_not_time_out() {
     );
 }
 
-/// Regression: the signal killed the runner, and the reports of an earlier run stayed. GitHub got no summary.
+/// Regression: the signal killed the runner, and the reports of an earlier run stayed. GitHub got
+/// no summary.
 #[test]
 fn a_signal_while_tests_are_listed_ends_the_run_and_the_reports_say_so() {
     for (signal, code, reason) in [
@@ -188,7 +189,7 @@ fn a_signal_while_tests_are_listed_ends_the_run_and_the_reports_say_so() {
         );
         let report = fs::read_to_string(junit).unwrap();
         assert!(
-            report.contains("every test has a verdict") && report.contains(reason),
+            report.contains("every test has a result") && report.contains(reason),
             "{report}"
         );
         until("nothing is left", || tree.processes().is_empty());

@@ -1,5 +1,5 @@
-//! The terminal, pipes and files that a run is connected to: what tests get of them, and what happens when they are in
-//! use elsewhere, full or gone.
+//! The terminal, pipes and files that a run is connected to: what tests inherit, and what happens
+//! when these are in use elsewhere, full or closed.
 
 use std::fs::{self, File};
 use std::process::{Command, Stdio};
@@ -35,7 +35,8 @@ fn processes(tree: &Fixture, words: &[&str]) -> Vec<u32> {
     tree.processes().into_iter().filter(matches).collect()
 }
 
-/// Returns true if a process is stopped, or waits for a child that was stopped before it became another program.
+/// Returns true if a process is stopped, or waits for a child that was stopped before it became
+/// another program.
 fn is_stopped(pid: u32) -> bool {
     let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     state.contains(") T ") || state.contains(") D ")
@@ -101,7 +102,8 @@ fn ctrl_z_pauses_tests_and_their_deadlines_until_the_shell_resumes_the_run() {
     assert!(terminal.is_untouched());
 }
 
-/// Regression: the bar was drawn once more after it had been erased, and the shell wrote its prompt over it.
+/// Regression: the bar was drawn once more after it had been erased, and the shell wrote its prompt
+/// over it.
 #[test]
 fn ctrl_z_leaves_nothing_of_the_display_on_the_screen() {
     let tree = Fixture::with(&[("quick", "sleep 0.01")]);
@@ -576,7 +578,8 @@ fn a_reader_that_has_seen_enough_does_not_end_a_run_with_a_report() {
     assert_eq!(json(&results)["test_total"], 2);
 }
 
-/// Regression: a log waited for the reader of its pipe forever, and so did a report for one that did not read.
+/// Regression: a log waited for the reader of its pipe forever, and so did a report for one that
+/// did not read.
 #[test]
 fn no_pipe_keeps_a_run_from_ending() {
     let tree = Fixture::with(&[("fails", "seq 50000; exit 1")]);

@@ -1,4 +1,4 @@
-//! A suite means the same in whatever company it is, and in any layout.
+//! A suite behaves the same regardless of the tree's layout and of which other suites run with it.
 
 use flotilla_options::keys;
 use flotilla_suites::{NodeOptions, Test262Options, V8Options};
@@ -21,7 +21,8 @@ const OPTION_SETS: [&str; 10] = [
     "--run-skipped --one-mode",
 ];
 
-/// Adds the files of all three suites to a tree. Options, or the name of a directory, then make each of them count.
+/// Adds the files of all three suites to a tree. Options, or the name of a directory, then make
+/// each of them count.
 fn add_suites(tree: &Fixture) {
     let suite = "kind = 'files'\nfiles = '*.js'\ncommand = '{shell} {flags} {file}'\n\
         [[expect]]\ntests = 'slow'\noutcomes = 'SLOW'\n\
@@ -300,7 +301,8 @@ fn an_option_of_v8_is_suggested_only_in_its_checkouts() {
     assert!(!suggests(&Fixture::empty()));
 }
 
-/// Regression: with the root as the directory of suites, those in V8's format were left out without a word.
+/// Regression: with the root as the directory of suites, those in V8's format were left out without
+/// a word.
 #[test]
 fn suites_in_the_format_of_v8_are_found_in_any_test_root() {
     let tree = Fixture::empty();
@@ -311,7 +313,8 @@ fn suites_in_the_format_of_v8_are_found_in_any_test_root() {
     says(&tree.subcommand(&["list"]), 0, &["mjsunit/a", "own/plain"]);
 }
 
-/// Regression: if `test` was itself a suite, any `testcfg.py` beside it turned the project into a checkout of V8.
+/// Regression: if `test` was itself a suite, any `testcfg.py` beside it turned the project into a
+/// checkout of V8.
 #[test]
 fn a_directory_beside_the_only_suite_does_not_change_the_layout() {
     let tree = Fixture::empty();

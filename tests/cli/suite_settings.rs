@@ -1,5 +1,5 @@
-//! What a `suite.toml` says about single tests, through the real binary: skips, settings, setup commands, processes left
-//! behind, and updates of expected files.
+//! Per-test settings in a `suite.toml`: skips, timeouts and retries, setup commands, leaked
+//! processes, and updating expected-output files.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -112,7 +112,7 @@ fn an_exit_code_skips_only_where_that_is_asked_for() {
     says(
         &tree.run(&["own"]),
         1,
-        &["FAIL  own/a (default)\n  ended with exit code 77"],
+        &["FAIL  own/a (default)\n  exited with code 77"],
     );
 }
 
@@ -138,7 +138,7 @@ fn a_googletest_that_skips_itself_is_skipped() {
 }
 
 #[test]
-fn a_test_may_have_its_own_time_limit_and_number_of_reruns() {
+fn a_test_may_have_its_own_timeout_and_number_of_reruns() {
     let toml =
         "[[expect]]\ntests = 'slow'\ntimeout = 0.3\n[[expect]]\ntests = 'flaky'\nretries = 1\n";
     let tree = own(
@@ -148,11 +148,7 @@ fn a_test_may_have_its_own_time_limit_and_number_of_reruns() {
             ("flaky", "[ -e seen ] || { : >seen; exit 1; }"),
         ],
     );
-    says(
-        &tree.run(&["own/slow"]),
-        1,
-        &["exceeded the time limit of 0.3 s"],
-    );
+    says(&tree.run(&["own/slow"]), 1, &["timed out after 0.3 s"]);
     says(
         &tree.run(&["own/flaky"]),
         0,
@@ -208,17 +204,17 @@ fn tests_whose_setup_command_fails_are_not_run() {
     );
     // The command in the reason can be pasted into a shell.
     let reason =
-        "sh -c 'echo no compiler >&2; exit 3'` failed: it ended with exit code 3\n  no compiler\n";
+        "sh -c 'echo no compiler >&2; exit 3'` failed: it exited with code 3\n  no compiler\n";
     says(&tree.run(&["own"]), 1, &["2 tests: 2 failed", reason]);
     assert!(!tree.path("ran").exists());
-    // The setup command has a time limit, and leaves nothing behind.
+    // The setup command has a timeout, and leaves nothing behind.
     let toml =
         &format!("setup = ['sh', '-c', '{DETACH} sleep 1000 & sleep 1000']\nsetup-timeout = 0.3\n");
     let tree = own(toml, &[("a", "true")]);
     says(
         &tree.run(&["own"]),
         1,
-        &["failed: it did not end within 0.3 s"],
+        &["failed: it timed out after 0.3 s"],
     );
     assert!(tree.processes().is_empty());
 }
@@ -303,7 +299,7 @@ fn expected_files_of_own_suites_are_updated_and_created() {
         &[
             "Updated test/own/out/changed.txt\nCreated test/own/out/missing.txt\n2 expected files changed.\n",
             "Not updated: own/crash (default) crashed.\n",
-            "Not updated: own/exit (default): ended with exit code 2.\n",
+            "Not updated: own/exit (default): exited with code 2.\n",
         ],
     );
     let all = ["same", "changed", "missing", "crash", "exit"].map(expected);
@@ -357,7 +353,7 @@ fn no_expected_file_is_passed_over_in_silence() {
     says(
         &ran,
         0,
-        &["Not updated: own/fails (default) is expected to fail.\nNo expected file"],
+        &["Not updated: own/fails (default) is a known failure.\nNo expected file"],
     );
     mkfifoat(
         CWD,

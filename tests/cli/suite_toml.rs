@@ -1,4 +1,5 @@
-//! Suites with a `suite.toml` through the real binary: the worked examples in `conf/suites`, and every possible error.
+//! End-to-end tests of suites with a `suite.toml`: the examples in `conf/suites`, and every
+//! possible error.
 
 use std::fs;
 
@@ -374,7 +375,7 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
         ("kind = 'list'\nlist = 'x'\n", &["missing key `command`"]),
         (
             "kind = 'gtest'\nprogram = 'x'\nfiles = '*'\n",
-            &["suite.toml:3:9: the key `files` only applies to suites of the kind files"],
+            &["suite.toml:3:9: the key `files` only applies to suites of kind \"files\""],
         ),
         (
             "kind = 'files'\nfiles = '*'\ncommand = ['{shell}', '-x', '{fiel}']\n",
@@ -397,7 +398,7 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
         ("kind = 'files'\nfiles = '{a'\n", &["suite.toml:2:9: "]),
         (
             "kind = 'files'\nfiles = '*'\ninputs = ['../x']\n",
-            &["suite.toml:3:11: inputs must be paths below the tree's root"],
+            &["suite.toml:3:11: inputs must be relative paths inside the project root"],
         ),
         (
             "kind = 'files'\nfiles = '*'\ntimeout-factor = 0.0\n",
@@ -417,7 +418,7 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
         ),
         (
             "kind = 'files'\nfiles = '*.none'\n",
-            &["test/own/suite.toml: no tests among the files in"],
+            &["test/own/suite.toml: no test files found in"],
         ),
         (
             "kind = 'files'\nfiles = '*'\ndir = 'no'\n",
@@ -426,7 +427,7 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
         (
             "kind = 'files'\nfiles = '**/*'\n",
             &[
-                "a.js and a.mjs would both be the test 'a': exclude one of them, or set keep-extensions",
+                "a.js and a.mjs would both be the test 'a'\nhelp: exclude one of them, or set keep-extensions",
             ],
         ),
         ("kind = \n", &["suite.toml:1:8: "]),
@@ -451,7 +452,7 @@ fn a_listing_that_fails_or_is_empty_is_an_error() {
         5,
         &[
             begin,
-            "it ended with exit code 3\n    stdout: some\n    stderr: why\n    command: (cd /",
+            "it exited with code 3\n    stdout: some\n    stderr: why\n    command: (cd /",
             "/cases --all)",
         ],
     );
@@ -476,7 +477,7 @@ fn a_listing_that_fails_or_is_empty_is_an_error() {
     says(
         &tree.run(&["own"]),
         5,
-        &["it ended with signal 11 (SIGSEGV)\n    stdout: A.\n    stderr: oops"],
+        &["it was killed by signal 11 (SIGSEGV)\n    stdout: A.\n    stderr: oops"],
     );
     let tree = own("kind = 'gtest'\nprogram = '{suite}/none'\n");
     says(&tree.run(&["own"]), 5, &["No such file"]);
@@ -543,7 +544,7 @@ fn a_directory_without_any_description_names_the_remedy() {
         &tree.run(&["odd"]),
         2,
         &[
-            "unsupported suite 'odd': add a suite.toml to its directory that says how to run its tests",
+            "unsupported suite 'odd': add a suite.toml to its directory to describe how to run its tests",
         ],
     );
 }

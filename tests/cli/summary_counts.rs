@@ -1,4 +1,4 @@
-//! What the summary and the reports say of every test: passed, expected to fail, skipped, cut off.
+//! How the summary and the reports count each test: passed, known failure, skipped or interrupted.
 
 use std::fs;
 
@@ -28,7 +28,8 @@ fn one_of_each() -> Fixture {
     tree
 }
 
-/// The summary told neither skipped tests nor expected failures; the reports had no skipped tests at all.
+/// The summary told neither skipped tests nor expected failures; the reports had no skipped tests
+/// at all.
 #[test]
 fn every_test_is_counted_and_named_for_what_it_is() {
     let tree = one_of_each();
@@ -182,7 +183,7 @@ fn a_run_that_runs_out_of_time_fails_and_names_what_did_not_run() {
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     let reason = "total timeout: --total-timeout-sec";
     assert!(ran.stdout().contains(&format!(
-        "2 tests have no verdict ({reason}):\n  own/b (default)\n  own/c (default)\n"
+        "2 tests have no result ({reason}):\n  own/b (default)\n  own/c (default)\n"
     )));
     assert!(
         summary(&ran).starts_with(&format!("3 tests: 1 passed, 2 not run ({reason}) (")),
@@ -234,7 +235,8 @@ fn an_interrupted_run_says_how_long_it_was_and_what_did_not_end() {
     assert!(!line.ends_with("(0.00 s)"), "{line}");
 }
 
-/// The options were ignored with `--list`, so that a status file could not be checked without running its suite.
+/// The options were ignored with `--list`, so that a status file could not be checked without
+/// running its suite.
 #[test]
 fn expectations_can_be_inspected_without_a_run() {
     let tree = one_of_each();
@@ -306,7 +308,8 @@ fn a_printed_name_selects_the_test_in_that_variant() {
     );
 }
 
-/// The commands were quoted as V8 quotes them, so that the shell replaced `$0`, and came after the summary.
+/// The commands were quoted as V8 quotes them, so that the shell replaced `$0`, and came after the
+/// summary.
 #[test]
 fn the_slowest_tests_come_with_commands_to_paste_and_before_the_summary() {
     let tree = Fixture::new();

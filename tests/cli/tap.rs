@@ -3,7 +3,8 @@
 use support::runs::text;
 use support::{Fixture, says};
 
-/// Creates a project with a list of known failures, whose test `s/a` is a script that gets the flags of its variant.
+/// Creates a project with a list of known failures, whose test `s/a` is a script that gets the
+/// flags of its variant.
 fn project(script: &str) -> Fixture {
     let tree = Fixture::empty();
     let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file} {flags}'\nvariants = true";
@@ -42,7 +43,7 @@ fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
         &["s/a :: \"new\""],
     );
 
-    // A line for the whole file would excuse every failure in it.
+    // A line for the whole file would hide every failure in it.
     tree.file("known.txt", "s/a FAIL");
     says(&tree.subcommand(&[]), 1, &["FAIL \"new\""]);
 }

@@ -1,4 +1,5 @@
-//! A plain checkout of test262 through the real binary: verdicts, selection, hosts, files kept and files left behind.
+//! End-to-end tests on a plain test262 checkout: results, selection, hosts, and which files are
+//! kept or cleaned up.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -157,7 +158,8 @@ args = ["shell", "--test262", "%{compiled}"]
 file = "%{strict}%{harness}%{test}"
 "#;
 
-/// An error of the harness, or one in another phase, used to satisfy any test that waits for an error of its type.
+/// An error of the harness, or one in another phase, used to satisfy any test that waits for an
+/// error of its type.
 #[test]
 fn negative_tests_pass_by_their_own_error_in_its_phase_alone() {
     check_negative_tests(&["--shell", "builtin"]);
@@ -464,7 +466,8 @@ fn a_run_is_summed_up_by_area_and_edition() {
     let markdown = tree.path("summary.md");
     let file = tree.path("summary.json");
     let ran = tree.run(&["--conformance", markdown.to_str().unwrap()]);
-    // A test that passes in only one half does not pass. A test whose frontmatter cannot be read counts.
+    // A test that passes in only one half does not pass. A test whose frontmatter cannot be read
+    // counts.
     let printed = ran.stdout();
     let rows: Vec<&str> = printed
         .lines()
@@ -502,8 +505,8 @@ fn nothing_is_left_behind_by_a_runner_that_was_killed() {
     let tmp = tree.path("tmp");
     let shell = tree.path("qjs");
     fs::create_dir(&tmp).unwrap();
-    // The runner is killed while it starts this engine. The portable backend learns of a process only after its start, so
-    // there the engine ends by itself, at the broken pipe.
+    // The runner is killed while it starts this engine. The portable backend learns of a process
+    // only after its start, so there the engine ends by itself, at the broken pipe.
     let hang = if cfg!(feature = "portable") {
         "while echo; do sleep 0.1; done"
     } else {
@@ -704,7 +707,8 @@ fn a_host_file_is_all_that_another_shell_takes() {
     );
 }
 
-/// The command in the report of a failure runs one half on the engine itself. It used to run both on `runner`.
+/// The command in the report of a failure runs one half on the engine itself. It used to run both
+/// on `runner`.
 #[test]
 fn the_command_of_a_failure_runs_its_half_alone() {
     check_command_of_failure("builtin");
@@ -751,7 +755,8 @@ fn check_command_of_failure(shell: &str) {
         let error = "Test262:Uncaught:runtime:Test262Error: 1 is not 2";
         assert!(direct.all().contains(error), "{}", direct.all());
     }
-    // The file with the results may be read on another machine, so its commands need no file of this run.
+    // The file with the results may be read on another machine, so its commands need no file of
+    // this run.
     let again = json(&report)["results"][1]["command"]
         .as_str()
         .unwrap()
@@ -850,7 +855,7 @@ fn the_projects_list_is_written_without_its_name_and_takes_over_an_imported_one(
     support::says(
         &run(&["--write-expectations"]),
         0,
-        &["own.txt for 1 test", "1 test of imported lists"],
+        &["own.txt for 1 test", "1 test from imported lists"],
     );
     lists("'own.txt'");
     support::says(&run(&[]), 0, &["4 known failures"]);
@@ -875,7 +880,7 @@ fn a_word_that_names_tests_is_no_list_to_write() {
     let source = support::runs::text(&tree, test);
     for word in ["built-ins/Array", "only-strict", test] {
         let ran = tree.subcommand(&["language/parse", "--write-expectations", word]);
-        support::says(&ran, 2, &["which names tests"]);
+        support::says(&ran, 2, &["which selects tests"]);
     }
     assert_eq!(support::runs::text(&tree, test), source);
 }

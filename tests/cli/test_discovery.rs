@@ -1,4 +1,5 @@
-//! Which tests are found, through the real binary: a run is never smaller than requested, and each test can be named.
+//! Test discovery: a run never silently omits requested tests, and every test can be selected by
+//! name.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -33,8 +34,8 @@ fn listed_by(script: &str) -> Fixture {
     tree
 }
 
-/// Regression: of two commands that listed tests at the same time, one could reap the other as an orphan, which is what
-/// the children of the main thread are taken for.
+/// Regression: of two commands that listed tests at the same time, one could reap the other as an
+/// orphan, which is what the children of the main thread are taken for.
 #[test]
 fn a_lister_is_not_a_child_of_the_main_thread() {
     let tree = listed_by("grep -qw $$ /proc/$PPID/task/$PPID/children || echo safe");
@@ -117,7 +118,7 @@ fn a_link_to_missing_tests_is_an_error_unless_it_is_excluded() {
     );
 }
 
-/// A sparse file took all memory, and a pipe the whole time limit.
+/// Regression: a sparse file exhausted memory, and a pipe blocked until the timeout.
 #[test]
 fn a_source_that_cannot_be_read_whole_fails_alone_and_at_once() {
     let tree = own(&[("a", ""), ("huge", "")]);
@@ -174,7 +175,7 @@ fn a_list_that_does_not_end_is_an_error_within_its_limit() {
 #[test]
 fn the_time_for_the_whole_run_also_limits_a_list() {
     let tree = listed_by("echo one; trap '' TERM; while :; do sleep 100; done");
-    let late = "it did not finish before the run's time was over (--total-timeout-sec)";
+    let late = "it did not finish before the run timed out (--total-timeout-sec)";
     says(
         &tree.run(&["own", "--total-timeout-sec=3"]),
         5,

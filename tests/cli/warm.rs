@@ -1,4 +1,4 @@
-//! Warm engines, through the real binary.
+//! End-to-end tests of warm engines.
 
 #![cfg(target_os = "linux")]
 
@@ -14,8 +14,8 @@ use crate::fork_server::{ONE_BY_ONE, after, distinct, with};
 
 const ON_SHELL_HOST: [&str; 4] = ["--shell", "./engine", "--host", "host.toml"];
 
-/// An engine whose tests are shell scripts. `$WARM` is set in a warm one. Its files have the path of the test, and then
-/// the mark, which it needs only to answer the trials.
+/// An engine whose tests are shell scripts. `$WARM` is set in a warm one. Its files have the path
+/// of the test, and then the mark, which it needs only to pass the smoke tests.
 fn shell_host(tree: &Fixture) -> [&'static str; 4] {
     tree.program(
         "engine",
@@ -170,7 +170,7 @@ fn runner_toml_can_turn_warm_engines_on() {
     let ran = run(&[]);
     says(&ran, 0, &["2 passed ("]);
     assert!(!ran.all().contains("warm"), "{}", ran.all());
-    says(&run(&["--warm"]), 2, &["no section [warm]"]);
+    says(&run(&["--warm"]), 2, &["no [warm] section"]);
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
         "while read",
         "echo no realms here >&2; exit 1; while read",
     );
-    let words = ["1 passed", "exit code 1", "no realms here"];
+    let words = ["1 passed", "exited with code 1", "no realms here"];
     says(&run_warm(&tree, &["--warm"]), 5, &words);
 }
 
@@ -273,7 +273,7 @@ fn one_difference_ends_warm_running() {
     );
     assert!(
         ran.stdout()
-            .contains("test262/own/t1 (default) ended as expected only in a warm engine"),
+            .contains("test262/own/t1 (default) gave the expected result only in a warm engine"),
         "{}",
         ran.all()
     );
@@ -311,8 +311,8 @@ fn a_known_failure_counts_if_the_warm_engine_names_its_error() {
         &ran,
         5,
         &[
-            "proof of the warm verdicts",
-            "test262/own/t3 (default) ended as expected only in a warm engine",
+            "confirmation of the warm results",
+            "test262/own/t3 (default) gave the expected result only in a warm engine",
             "1 passed unexpectedly",
         ],
     );
@@ -379,7 +379,7 @@ fn an_engine_that_ends_between_tests_fails_the_run_and_no_test() {
     says(
         &run_warm(&tree, &["--warm=10"]),
         5,
-        &["4 passed", "exit code 0"],
+        &["4 passed", "exited with code 0"],
     );
     edit_host(&tree, "exit 0;", "kill -SEGV $$;");
     says(
@@ -512,9 +512,12 @@ fn the_programs_of_quickjs_run_all_tests_and_init_prefers_them() {
 #[test]
 fn an_engine_that_does_not_end_well_leaves_its_verdicts_unproved() {
     for (end, words) in [
-        ("echo leak >&2; exit 23", "exit code 23"),
+        ("echo leak >&2; exit 23", "exited with code 23"),
         ("echo Flotilla:Done:1:1", "answered once more"),
-        ("exec tail -f /dev/null", "did not end with its input"),
+        (
+            "exec tail -f /dev/null",
+            "did not exit when its input was closed",
+        ),
     ] {
         let tree = with(&["true"]);
         edit_host(&tree, "done'''", &format!("done; {end}'''"));
@@ -586,6 +589,10 @@ fn a_list_gets_no_outcome_that_only_a_warm_engine_has_had() {
     let tree = with(&["[ -z $WARM ]"]);
     edit_host(&tree, "[warm]", "[warm]\nnew-runtime = true");
     let words = ["--warm", "--flaky=fail", "--write-expectations=known.txt"];
-    says(&run_warm(&tree, &words), 1, &["would still fail in 1 test"]);
+    says(
+        &run_warm(&tree, &words),
+        1,
+        &["would still have 1 failing test"],
+    );
     assert!(!text(&tree, "known.txt").contains("t0"));
 }

@@ -1,4 +1,4 @@
-//! `--watch`: runs again after each change.
+//! Tests of `--watch`, which reruns tests after each change.
 
 use std::fs::{self, File};
 use std::process::{Child, Command};
@@ -90,7 +90,7 @@ fn an_edit_and_a_rebuild_each_start_a_run_and_all_runs_are_recorded() {
     rebuild(&tree, "exit 7");
     let third = watching.await_runs(3);
     assert!(
-        third.contains("out/d8 has changed.") && third.contains("exit code 7"),
+        third.contains("out/d8 has changed.") && third.contains("exited with code 7"),
         "{third}"
     );
     watching.interrupt();
@@ -209,7 +209,8 @@ fn what_the_run_writes_starts_no_run() {
         let mut watching = Watching::with(&tree, runner_path(), &args);
         watching.await_runs(1);
         assert_ne!(text(&tree, file), old);
-        // A run for any of these files would be named after it, since they come first in the order of paths.
+        // A run for any of these files would be named after it, since they come first in the order
+        // of paths.
         tree.file("test/s/helper.inc", "WORD=one;\n");
         watching.expect_run(2, "test/s/helper.inc has changed.", "2 tests");
         watching.interrupt();
@@ -228,7 +229,7 @@ fn an_engine_with_a_comma_in_its_path_is_watched() {
     );
     watching.await_runs(1);
     tree.program("out/x64, debug/d8", "#!/bin/sh\nexit 7\n");
-    watching.expect_run(2, "out/x64, debug/d8 has changed.", "exit code 7");
+    watching.expect_run(2, "out/x64, debug/d8 has changed.", "exited with code 7");
     watching.interrupt();
 }
 
@@ -252,7 +253,7 @@ fn a_runner_that_is_deleted_stops_and_leaves_its_last_report() {
     fs::remove_file(&program).unwrap();
     tree.test("a", "true;");
     assert_eq!(watching.child.wait().unwrap().code(), Some(5));
-    assert!(text(&tree, "printed").contains("was replaced or deleted while it ran"));
+    assert!(text(&tree, "printed").contains("was replaced or deleted while it was running"));
     assert_eq!(text(&tree, "junit.xml"), report);
 }
 
@@ -291,7 +292,8 @@ fn tests_that_write_their_own_files_do_not_run_for_ever() {
             runs > 1,
             "{last}"
         );
-        // This file comes last in the order of paths, so a run for any other one would be named after that.
+        // This file comes last in the order of paths, so a run for any other one would be named
+        // after that.
         tree.file("test/s/suite.toml", text(&tree, "test/s/suite.toml") + "\n");
         watching.expect_run(runs + 1, "suite.toml has changed.", "2 passed");
         watching.interrupt();
@@ -307,6 +309,6 @@ fn the_sandbox_notices_edits_and_rebuilds_from_outside() {
     tree.test("a", "true");
     watching.expect_run(2, "test/mjsunit/a.js has changed.", "1 passed");
     rebuild(&tree, "exit 7");
-    watching.expect_run(3, "out/d8 has changed.", "exit code 7");
+    watching.expect_run(3, "out/d8 has changed.", "exited with code 7");
     watching.interrupt();
 }

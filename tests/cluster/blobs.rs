@@ -1,4 +1,4 @@
-//! Large blobs that peers send to each other, and what happens if that fails.
+//! Transfers of large blobs between peers, and recovery when a transfer fails.
 
 use std::fs;
 use std::path::PathBuf;
@@ -32,7 +32,8 @@ pub fn noise(count: usize) -> Vec<u8> {
     bytes
 }
 
-/// Starts the peer and the holder, which both work for the client. If `friends` is true, they trust each other.
+/// Starts the peer and the holder, which both work for the client. If `friends` is true, they trust
+/// each other.
 async fn three(friends: bool) -> Cluster {
     let cluster = Cluster::start(3).await;
     cluster.approve(PEER, CLIENT).await;
@@ -70,8 +71,8 @@ enum Came {
     FromClient,
 }
 
-/// Sends everything to the peer except the large blob, which the peer is told to fetch from `key`, with a ticket for
-/// `job`. Then a test runs with it.
+/// Sends everything to the peer except the large blob, which the peer is told to fetch from `key`,
+/// with a ticket for `job`. Then a test runs with it.
 async fn told_of(
     cluster: &Cluster,
     (files, tree, large): &(Files, Tree, Digest),
@@ -129,7 +130,8 @@ fn blob(cluster: &Cluster, digest: &Digest) -> PathBuf {
         .join(&text[2..])
 }
 
-/// Makes the peer forget the blob: deletes it from the peer's store, and deletes the client's workspace.
+/// Makes the peer forget the blob: deletes it from the peer's store, and deletes the client's
+/// workspace.
 async fn forget(cluster: &Cluster, digest: &Digest) {
     // The last job writes to its workspace until it is cleaned up.
     let mut daemon = cluster.client(PEER).await;

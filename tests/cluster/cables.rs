@@ -1,5 +1,5 @@
-//! Cables that are cut, peers that leave, vanish and return, and peers that take another peer's address. A cable is a
-//! TCP proxy, one for each direction of dialling.
+//! Broken connections, peers that leave, vanish and return, and peers that take over another peer's
+//! address. A "cable" is a TCP proxy that can be cut, with one for each dialling direction.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -35,7 +35,8 @@ async fn a_cut_cable_is_shown_and_the_link_comes_back_by_itself() {
     cluster.end().await;
 }
 
-/// Regression: a link that broke in the handshake counted as hopeless, and the peer was not dialled for five minutes.
+/// Regression: a link that broke in the handshake counted as hopeless, and the peer was not dialled
+/// for five minutes.
 #[actix_rt::test]
 async fn a_cable_that_stays_cut_over_some_dials_heals_all_the_same() {
     let cluster = two_friends().await;
@@ -120,7 +121,8 @@ async fn a_vanished_peer_is_unusable_immediately_and_an_impostor_at_its_address_
     );
     let status = elsewhere.addresses.status;
     elsewhere.kill();
-    // There was no Goodbye: the peer counts as present until its announcements are missed, but it is not usable.
+    // There was no Goodbye: the peer counts as present until its announcements are missed, but it
+    // is not usable.
     let cut = cluster
         .until("not usable", 0, 1, |view| !usable(view))
         .await;
@@ -152,7 +154,8 @@ pub enum Cable {
     Silent,
 }
 
-/// All cables of a cluster. A cable exists once a connection was dialled over it or its state was set.
+/// All cables of a cluster. A cable exists once a connection was dialled over it or its state was
+/// set.
 #[derive(Default)]
 pub struct Cables {
     inside: RefCell<Inside>,

@@ -1,4 +1,4 @@
-//! Engines and inputs that change under a run.
+//! Engines and inputs that change during a run.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -6,7 +6,7 @@ use std::process::Command;
 use std::rc::Rc;
 
 use flotilla_actors::RunOptions;
-use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Why};
+use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
 use flotilla_scheduler::ConfirmFailures;
 use serde_json::json;
 
@@ -112,7 +112,7 @@ fn every_report_marks_the_verdicts_of_a_changed_engine_that_is_allowed() {
     for before in [
         "mjsunit/b default: pass; ",
         "  mjsunit/b (default): PASS: ",
-        "exit code 1\nIt ",
+        "exited with code 1\nIt ",
     ] {
         assert!(
             all.contains(&format!("{before}{note}")),
@@ -159,7 +159,8 @@ fn a_changed_engine_rewrites_no_expected_file() {
     }
 }
 
-/// Regression: a pass of the old engine was recorded for the new one, whose failure then seemed to have no cause.
+/// Regression: a pass of the old engine was recorded for the new one, whose failure then seemed to
+/// have no cause.
 #[test]
 fn a_rebuild_during_a_run_makes_no_test_flaky_in_the_history() {
     let fixture = second_runs(REBUILD);
@@ -179,8 +180,8 @@ fn a_rebuild_during_a_run_makes_no_test_flaky_in_the_history() {
     assert_eq!((lists("changed"), lists("flaky")), (true, false));
 }
 
-/// Runs tests here and on a peer. Each loads a helper, which has the first text when it is scanned and the second one
-/// from the event `when`. Tests on this machine wait for that.
+/// Runs tests here and on a peer. Each loads a helper, which has the first text when it is scanned
+/// and the second one from the event `when`. Tests on this machine wait for that.
 async fn with_changed_helper(
     tests: usize,
     [scanned, changed]: [&'static str; 2],
@@ -231,8 +232,8 @@ async fn a_failure_with_a_changed_input_counts_and_names_the_file() {
     let joined = |event: &EventKind| {
         matches!(
             event,
-            EventKind::Peer(PeerNews {
-                part: PeerPart::Joined { .. },
+            EventKind::Peer(PeerUpdate {
+                part: PeerRole::Joined { .. },
                 ..
             })
         )
@@ -264,7 +265,8 @@ async fn a_confirmation_with_a_changed_input_does_not_make_the_peer_look_wrong()
     }
 }
 
-/// Regression: the log counted as a changed input, so the peer's failures were believed without a confirmation.
+/// Regression: the log counted as a changed input, so the peer's failures were believed without a
+/// confirmation.
 #[actix_rt::test]
 async fn a_file_that_a_test_writes_is_not_its_input() {
     let fixture = Fixture::new();
@@ -305,8 +307,8 @@ async fn changed_after_scan(fixture: Fixture, change: fn(&Fixture)) -> Ran {
     let ran = Ran::watched(options, &tree, move |event, _| {
         if matches!(
             event,
-            EventKind::Peer(PeerNews {
-                part: PeerPart::Asked,
+            EventKind::Peer(PeerUpdate {
+                part: PeerRole::Asked,
                 ..
             })
         ) {

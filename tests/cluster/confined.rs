@@ -1,4 +1,4 @@
-//! What the tests of a trusted peer cannot do, in the pool that really runs them.
+//! Checks that a trusted peer's tests are confined, using the real process pool.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,8 +37,9 @@ fn workspace(cluster: &Cluster, who: usize) -> PathBuf {
         .join("root")
 }
 
-/// Runs these scripts as tests of the first client, and returns the outcome and the output of each. In the scripts,
-/// `can COMMAND` fails the test unless the command succeeds, and `cannot COMMAND` fails it unless the command fails.
+/// Runs these scripts as tests of the first client, and returns the outcome and the output of each.
+/// In the scripts, `can COMMAND` fails the test unless the command succeeds, and `cannot COMMAND`
+/// fails it unless the command fails.
 async fn results(cluster: &Cluster, scripts: &[(&str, String)]) -> Vec<(Outcome, String)> {
     const WORDS: &str = "can() { \"$@\" || { echo \"cannot: $*\"; exit 1; }; }\n\
                          cannot() { if \"$@\"; then echo \"can: $*\"; exit 1; fi; }\n";

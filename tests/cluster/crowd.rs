@@ -1,9 +1,9 @@
-//! Many peers.
+//! Clusters with many peers.
 
 use std::time::Instant;
 
 use flotilla_daemon::Settings;
-use flotilla_messages::{EventKind, PeerNews, PeerPart};
+use flotilla_messages::{EventKind, PeerRole, PeerUpdate};
 use flotilla_net::link::Timing;
 use flotilla_scheduler::StopRequest;
 
@@ -22,11 +22,12 @@ async fn sixteen_peers_around_one_can_all_use_each_other() {
     check_star(16).await;
 }
 
-/// Asserts that all of `size` daemons can use each other, if the first one and each other one trust each other.
+/// Asserts that all of `size` daemons can use each other, if the first one and each other one trust
+/// each other.
 async fn check_star(size: usize) {
     let start = Instant::now();
-    // All daemons share one thread. With the quick heartbeats of the harness, the 120 links of sixteen would
-    // keep it busy with a thousand messages a second, and no link is lost here.
+    // All daemons share one thread. With the quick heartbeats of the harness, the 120 links of
+    // sixteen would keep it busy with a thousand messages a second, and no link is lost here.
     let usual_timing = |_, settings: &mut Settings| settings.timing = Timing::default();
     let cluster = Cluster::start_with(size, usual_timing).await;
     for peer in 1..size {
@@ -73,8 +74,8 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
         let mut joined = 0;
         let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &all)));
         let ran = Ran::watched(options, &tree, move |event, stop| {
-            if let EventKind::Peer(PeerNews {
-                part: PeerPart::Joined { .. },
+            if let EventKind::Peer(PeerUpdate {
+                part: PeerRole::Joined { .. },
                 ..
             }) = event
             {
@@ -88,8 +89,8 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
         let asked = |event: &&EventKind| {
             matches!(
                 event,
-                EventKind::Peer(PeerNews {
-                    part: PeerPart::Asked,
+                EventKind::Peer(PeerUpdate {
+                    part: PeerRole::Asked,
                     ..
                 })
             )

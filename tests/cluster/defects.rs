@@ -1,4 +1,5 @@
-//! Defects of V8's own networked runner (2012 to 2016), each with a test that fails if it is repeated here.
+//! Regression tests for the known defects of V8's networked runner (2012 to 2016), to ensure that
+//! Flotilla does not repeat them.
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
@@ -47,7 +48,8 @@ async fn the_exit_code_is_not_inverted_over_the_network() {
     cluster.end().await;
 }
 
-/// If `connect` failed, the thread of that peer ended with a `NameError`, and its share of the tests never ran.
+/// If `connect` failed, the thread of that peer ended with a `NameError`, and its share of the
+/// tests never ran.
 #[actix_rt::test]
 async fn no_test_is_lost_where_a_connection_fails() {
     let cluster = cluster(2).await;
@@ -97,8 +99,8 @@ async fn a_name_that_is_unknown_drops_no_other_peer() {
     cluster.end().await;
 }
 
-/// A second client waited silently for the first until its timeout. Then it ran everything on its own machine, also
-/// silently and one test after the other.
+/// A second client waited silently for the first until its timeout. Then it ran everything on its
+/// own machine, also silently and one test after the other.
 #[actix_rt::test]
 async fn a_second_runner_reports_that_it_waits_and_runs_tests_locally_meanwhile() {
     let cluster = crate::harness::Cluster::start_with(2, crate::harness::serial).await;

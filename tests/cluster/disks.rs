@@ -1,4 +1,4 @@
-//! Damage on a peer's disk heals in the next run, and a full disk is cleaned.
+//! Corruption on a peer's disk is repaired by the next run, and a full disk is cleaned up.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -56,7 +56,8 @@ impl Used {
         used
     }
 
-    /// Runs the test, and waits for the end of the job. Returns the outcome, and the number of blobs that were sent.
+    /// Runs the test, and waits for the end of the job. Returns the outcome, and the number of
+    /// blobs that were sent.
     async fn run(&self) -> (Outcome, usize) {
         let peers = &self.cluster.peers;
         let address = self.cluster.daemon(0).addresses().work;
@@ -143,7 +144,8 @@ impl Used {
     }
 }
 
-/// Regression: a cut blob made the peer refuse the tree for ever, and damage after the first check was used.
+/// Regression: a cut blob made the peer refuse the tree for ever, and damage after the first check
+/// was used.
 async fn heals_in_the_store(damage: Damage) {
     let mut used = Used::new().await;
     for restarts in [false, true] {

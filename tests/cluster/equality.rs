@@ -1,4 +1,4 @@
-//! The real `runner` reports the same for a tree wherever its tests run: verdicts, reruns, exit code, JUnit, JSON.
+//! `runner` reports the same results, reruns, exit code, JUnit and JSON wherever the tests run.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -164,7 +164,8 @@ pub async fn cluster_with_shells(peers: usize) -> Cluster {
 /// Where the tests of a run go: the number of peers, and the number of local jobs.
 type Spread = (usize, usize);
 
-/// The spreads that are always tried. Each peer gets the tree and starts its own jobs, so many peers take long.
+/// The spreads that are always tried. Each peer gets the tree and starts its own jobs, so many
+/// peers take long.
 const FEW_PEERS: [Spread; 2] = [(2, 0), (1, 1)];
 
 /// Asserts that a run with each of these spreads has the results of a local run.

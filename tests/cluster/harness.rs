@@ -1,5 +1,5 @@
-//! Peers in one process: real daemons on 127.0.0.1 with real TCP, TLS and UDP, and cables between them that can be cut
-//! and restored.
+//! The in-process cluster harness: real daemons on 127.0.0.1 that use real TCP, TLS and UDP,
+//! connected by proxies ("cables") that can be cut and restored.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_cluster::daemon_client::Client;
 use flotilla_daemon::registry::{GetPeers, PeerSnapshot};
-use flotilla_daemon::work::{Patience, WorkSettings};
+use flotilla_daemon::work::{ClientTimeouts, WorkSettings};
 use flotilla_daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::port::local::{LinkView, PeerView};
@@ -16,7 +16,7 @@ use flotilla_messages::{Extent, Fingerprint};
 use flotilla_net::discovery::{Interfaces, Network};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, Identity};
-use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetStandings};
+use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetTrustSnapshot};
 
 use crate::cables::{Cable, Cables};
 
@@ -82,7 +82,7 @@ impl Cluster {
         self.cables
             .status_port(number, daemon.addresses().status.port());
         // The answer comes once the first statement is on disk.
-        daemon.trust().send(GetStandings).await.unwrap();
+        daemon.trust().send(GetTrustSnapshot).await.unwrap();
         peer.daemon = Some(daemon);
     }
 
@@ -305,9 +305,9 @@ pub fn settings(network: Network, route: Route) -> Settings {
             // As well as this machine can.
             confine: Extent::Off,
             // All peers share a thread.
-            patience: Patience {
+            timeouts: ClientTimeouts {
                 piece: 10 * second,
-                ..Patience::default()
+                ..ClientTimeouts::default()
             },
             ..WorkSettings::default()
         },
@@ -342,8 +342,8 @@ impl Peer {
         self.home().identity().unwrap()
     }
 
-    /// Returns the files in a directory of the peer's home, with their content. Files that are being renamed are left
-    /// out.
+    /// Returns the files in a directory of the peer's home, with their content. Files that are
+    /// being renamed are left out.
     pub fn files(&self, directory: &str) -> BTreeMap<String, Vec<u8>> {
         let entries = std::fs::read_dir(self.dir.path().join(directory)).unwrap();
         let file = |entry: std::fs::DirEntry| match std::fs::read(entry.path()) {

@@ -1,4 +1,4 @@
-//! Malicious clients that are trusted: nothing outside their workspace is written.
+//! Trusted but malicious clients cannot write outside their workspace.
 
 use std::fs;
 
@@ -45,7 +45,8 @@ pub fn pack(digest: Digest, bytes: &[u8]) -> WorkMessage {
     WorkMessage::Pack(packer.finish().unwrap())
 }
 
-/// Returns packs that claim this digest for the bytes. Only chunks can: the digest of a whole blob is computed.
+/// Returns packs that claim this digest for the bytes. Only chunks can: the digest of a whole blob
+/// is computed.
 pub fn in_two_chunks(digest: Digest, blob: &[u8]) -> Vec<WorkMessage> {
     let (front, back) = blob.split_at(1);
     let total = blob.len() as u64;
@@ -242,7 +243,8 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
         let said = client.refusal().await;
         assert!(said.contains("cannot run your tests"), "{said}");
     }
-    // A directory whose encoded bytes were changed: a plain name became one that leads out, of the same length.
+    // A directory whose encoded bytes were changed: a plain name became one that leads out, of the
+    // same length.
     let good = Directory::new(vec![entry("xxxxxxx", file)])
         .unwrap()
         .encode();

@@ -1,5 +1,5 @@
-//! Inputs that are hard to send: engines outside the tree with libraries that other machines do not have, and what
-//! users are told when inputs cannot be sent.
+//! Inputs that are hard to send, such as engines outside the tree that need libraries other
+//! machines lack, and the messages for inputs that cannot be sent.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -32,7 +32,8 @@ fn compile(dir: &Path, name: &str, text: &str, args: &[&str]) {
     );
 }
 
-/// An engine that prints its own path and its library's answer, and fails if an argument ends in `fail.js`.
+/// An engine that prints its own path and its library's answer, and fails if an argument ends in
+/// `fail.js`.
 const ENGINE: &str = r#"
 #include <stdio.h>
 #include <string.h>
@@ -178,7 +179,7 @@ async fn a_link_out_of_the_tree_or_a_pipe_bars_only_the_tests_that_name_it() {
     assert_eq!(
         notices
             .iter()
-            .filter(|notice| notice.ends_with("for 5 more of the inputs"))
+            .filter(|notice| notice.ends_with("to 5 more of the inputs"))
             .count(),
         1,
         "{notices:?}"

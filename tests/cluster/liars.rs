@@ -1,5 +1,5 @@
-//! Runs with trusted peers that misbehave: every test has one verdict, and the run ends with the right exit code. Such
-//! a peer is the other end of the Work port, written by hand.
+//! Runs with trusted peers that misbehave, played by a hand-written Work port server. Every test
+//! must get exactly one verdict, and the exit code must be correct.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -14,11 +14,13 @@ use actix::{Actor, Addr, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_cluster::proxy::{Reach, Target};
 use flotilla_messages::judge::Judgement;
-use flotilla_messages::port::work::{JudgedRun, MAX_NEWS, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{
+    JudgedRun, LeaseUpdate, MAX_UPDATES_PER_BATCH, RemoteEnding, WorkMessage,
+};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Exit, Fingerprint, Outcome, Output, TestName};
 use flotilla_net::link::{
-    Admission, Link, LinkEvent, LinkId, LinkNews, Listening, Quotas, SendMessage, Settings, Tls,
+    Admission, Link, LinkEvent, LinkId, LinkUpdate, Listening, Quotas, SendMessage, Settings, Tls,
     listen,
 };
 use flotilla_net::trust::TrustedKeys;
@@ -30,8 +32,8 @@ use crate::harness::{Cluster, Polls};
 use crate::run::{Ran, cluster, open, options, peers};
 use crate::visitor::{name, stranger};
 
-/// Creates a tree with twenty tests that pass, one that fails, and three that are expected to fail. None of them ends
-/// before the file `gate` exists.
+/// Creates a tree with twenty tests that pass, one that fails, and three that are expected to fail.
+/// None of them ends before the file `gate` exists.
 fn tree(gate: &Path) -> Fixture {
     let wait = format!("until [ -e '{}' ]; do sleep 0.01; done", gate.display());
     let passes = format!("{wait}; sleep 0.02");
@@ -47,7 +49,8 @@ fn tree(gate: &Path) -> Fixture {
     fixture
 }
 
-/// Runs the tree with one local job and these liars; `confirm` sets which of the liars' failures are confirmed.
+/// Runs the tree with one local job and these liars; `confirm` sets which of the liars' failures
+/// are confirmed.
 async fn ran(
     cluster: &Cluster,
     fixture: &Fixture,
@@ -75,8 +78,8 @@ async fn ran(
     Ran::of(options, tree).await
 }
 
-/// Runs a tree with these liars. Asserts that the verdicts are right, and that a notice contains `said`. Returns what the
-/// liars were sent.
+/// Runs a tree with these liars. Asserts that the verdicts are right, and that a notice contains
+/// `said`. Returns what the liars were sent.
 async fn against(manners: &[Manner], said: Option<&str>) -> Received {
     let outside = tempfile::tempdir().unwrap();
     let gate = outside.path().join("gate");
@@ -92,7 +95,8 @@ async fn against(manners: &[Manner], said: Option<&str>) -> Received {
         ConfirmFailures::Auto,
         &received,
     );
-    // The local job waits until a liar has a lease. Otherwise it could finish the run before the liar's link is up.
+    // The local job waits until a liar has a lease. Otherwise it could finish the run before the
+    // liar's link is up.
     let open_gate = async {
         let mut polls = Polls::new();
         while received.borrow().leases.is_empty() && polls.next().await {}
@@ -178,8 +182,8 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
     cluster.end().await;
 }
 
-/// Tests that are expected to fail protect against this: the first of them exposes the peer. A test that should have
-/// passed but failed is believed to have passed.
+/// Tests that are expected to fail protect against this: the first of them exposes the peer. A test
+/// that should have passed but failed is believed to have passed.
 #[actix_rt::test]
 async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are_expected_to_fail()
 {
@@ -224,8 +228,8 @@ pub enum Manner {
     Silent,
     /// Like `Silent`, but reports that withdrawn tests have failed.
     FailsWhatIsWithdrawn,
-    /// Reports that its tests passed and then that they failed. Also reports failures of tests that other liars have,
-    /// and of tests that nobody has.
+    /// Reports that its tests passed and then that they failed. Also reports failures of tests that
+    /// other liars have, and of tests that nobody has.
     AnswersForOthers,
     /// Reports without end on tests that it was not given.
     Floods,
@@ -298,13 +302,13 @@ impl Actor for Host {
 }
 
 /// Returns the news that a test has ended with this outcome.
-fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
+fn ended(lease: u64, outcome: Outcome) -> LeaseUpdate {
     let output = Output {
         exit: Exit::Code(i32::from(outcome != Outcome::Pass)),
         ..Output::default()
     };
     let judgement = Judgement { outcome, why: None };
-    RemoteNews::Finished {
+    LeaseUpdate::Finished {
         lease,
         ending: RemoteEnding::Judged(JudgedRun {
             output,
@@ -319,8 +323,8 @@ fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
 impl Host {
     fn said(&mut self, link: &Addr<Link<WorkMessage>>, message: WorkMessage) {
         let say = |message| link.do_send(SendMessage(message));
-        let news = |news: Vec<RemoteNews>| {
-            for some in news.chunks(MAX_NEWS) {
+        let news = |news: Vec<LeaseUpdate>| {
+            for some in news.chunks(MAX_UPDATES_PER_BATCH) {
                 say(WorkMessage::News(some.to_vec()));
             }
         };
@@ -342,7 +346,7 @@ impl Host {
                 match self.manner {
                     Manner::Passes => news(all(Outcome::Pass)),
                     Manner::Silent | Manner::FailsWhatIsWithdrawn => {
-                        let started = |lease: &u64| RemoteNews::Started {
+                        let started = |lease: &u64| LeaseUpdate::Started {
                             lease: *lease,
                             name: a_name(),
                         };
@@ -376,7 +380,7 @@ impl Host {
                         }
                     }
                     Manner::GivesBack => {
-                        let back = |lease: &u64| RemoteNews::Finished {
+                        let back = |lease: &u64| LeaseUpdate::Finished {
                             lease: *lease,
                             ending: RemoteEnding::Withdrawn,
                             queued: Duration::ZERO,
@@ -410,10 +414,14 @@ fn a_name() -> TestName {
     }
 }
 
-impl Handler<LinkNews<WorkMessage>> for Host {
+impl Handler<LinkUpdate<WorkMessage>> for Host {
     type Result = ();
 
-    fn handle(&mut self, LinkNews { link, what }: LinkNews<WorkMessage>, _: &mut Self::Context) {
+    fn handle(
+        &mut self,
+        LinkUpdate { link, what }: LinkUpdate<WorkMessage>,
+        _: &mut Self::Context,
+    ) {
         match what {
             LinkEvent::Up(up) => {
                 up.link

@@ -1,8 +1,8 @@
-//! The Local port: questions of this host's own runners and commands.
+//! The Local port, which serves requests from runners and commands on the same machine.
 
 use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_daemon::DaemonEvent;
-use flotilla_messages::port::local::{Answer, Consequence, LocalMessage, PEERS_A_PAGE, Question};
+use flotilla_messages::port::local::{Answer, Consequence, LocalMessage, PEERS_PER_PAGE, Question};
 
 use crate::harness::{Cluster, Polls, linked};
 use crate::visitor::{Visitor, name, stranger};
@@ -53,7 +53,7 @@ async fn another_identity_is_refused_and_nothing_is_written() {
 async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
     let cluster = Cluster::start(1).await;
     let mut client = cluster.client(0).await;
-    let keys: Vec<_> = (1..=PEERS_A_PAGE as u8 + 6).map(stranger).collect();
+    let keys: Vec<_> = (1..=PEERS_PER_PAGE as u8 + 6).map(stranger).collect();
     for key in &keys {
         let question = Question::Approve {
             key: key.verifying_key().to_bytes(),
@@ -104,14 +104,15 @@ async fn the_own_key_sees_the_daemon_and_all_peers_over_several_pages() {
         addresses.discovery.unwrap()
     );
     assert!(overview.statement.is_some(), "{overview:#?}");
-    // How far the tests of others are confined depends on the kernel. If it confines them fully, there is no warning.
+    // How far the tests of others are confined depends on the kernel. If it confines them fully,
+    // there is no warning.
     let caveats = overview.confinement.unwrap().caveat().iter().count();
     assert_eq!(overview.warnings.len(), caveats, "{overview:#?}");
     let Answer::Peers { page, more } = client.ask(Question::Peers { after: None }).await.unwrap()
     else {
         panic!("another answer")
     };
-    assert_eq!((page.len(), more), (PEERS_A_PAGE, true));
+    assert_eq!((page.len(), more), (PEERS_PER_PAGE, true));
     let mut names: Vec<_> = keys.iter().map(name).collect();
     names.sort();
     let seen: Vec<_> = client

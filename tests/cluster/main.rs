@@ -1,5 +1,5 @@
-//! Clusters in one process: daemons discover each other and authenticate, trust spreads and is withdrawn, and tests run
-//! on peers.
+//! In-process cluster tests: daemons discover and authenticate each other, trust is propagated and
+//! revoked, and tests run on peers.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]

@@ -1,5 +1,5 @@
-//! Peers that go during a run: peers that return are used again, and peers that lost trust are not. The run reports to
-//! this host's own daemon how peers did.
+//! Peers that disconnect during a run are used again if they return, unless they are no longer
+//! trusted. The run reports how each peer performed to the local daemon.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -27,7 +27,8 @@ fn ran_after(ran: &Ran, says: &str) -> usize {
         .count()
 }
 
-/// Regression: a link that was cut during a run was not made again, and the peer stayed idle from then on.
+/// Regression: a link that was cut during a run was not made again, and the peer stayed idle from
+/// then on.
 #[actix_rt::test]
 async fn a_peer_whose_link_was_cut_is_used_again() {
     let (fixture, gate) = gated_tree(200);
@@ -130,7 +131,8 @@ fn start_elsewhere(cluster: &Cluster, started: &Rc<RefCell<Option<Daemon>>>) {
     });
 }
 
-/// Regression: the whole run stayed on one machine because the only peer was restarting when it began.
+/// Regression: the whole run stayed on one machine because the only peer was restarting when it
+/// began.
 #[actix_rt::test]
 async fn a_peer_that_is_away_when_the_run_begins_joins_when_it_is_back() {
     let (fixture, gate) = gated_tree(200);

@@ -1,4 +1,4 @@
-//! Runs over peers have the same results as runs on one machine.
+//! Distributed runs produce the same results as local runs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -287,7 +287,8 @@ async fn verdicts_and_exit_code_are_the_same_on_one_machine_on_one_peer_and_on_t
     let cluster = cluster(4).await;
     for of in [&[1][..], &[1, 2, 3]] {
         let there = Ran::of(options(&root, 0, Some(peers(&cluster, &tree, of))), &tree).await;
-        // Daemons of other tests in this process may end a process that was left behind before it is counted.
+        // Daemons of other tests in this process may end a process that was left behind before it
+        // is counted.
         let counts = |ran: &Ran| Counts {
             leaked: 0,
             ..ran.summary().counts
@@ -318,8 +319,8 @@ pub fn slow_tree(tests: usize) -> Fixture {
     fixture
 }
 
-/// A tree as [`slow_tree`] makes it, whose tests wait on this host, but not on peers, until the gate opens. A run lasts
-/// until what a test is about has happened, however busy the machine is.
+/// A tree as [`slow_tree`] makes it, whose tests wait on this host, but not on peers, until the
+/// gate opens. A run lasts until what a test is about has happened, however busy the machine is.
 pub fn gated_tree(tests: usize) -> (Fixture, Gate) {
     let fixture = Fixture::new();
     for number in 0..tests {
@@ -609,7 +610,8 @@ async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other()
 #[actix_rt::test]
 async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
     let fixture = slow_tree(100);
-    // Too large to be kept in memory when the inputs are signed; small files are sent as they were then.
+    // Too large to be kept in memory when the inputs are signed; small files are sent as they were
+    // then.
     fixture.file("data", "before".repeat(20_000));
     let tree = open(&fixture, 60);
     let cluster = Cluster::start_with(4, crate::harness::serial).await;
@@ -646,7 +648,7 @@ async fn a_file_that_changes_after_the_inputs_were_signed_is_named() {
     let said = ran
         .notices()
         .into_iter()
-        .find(|notice| notice.starts_with("peer1 gets the inputs as they are now: "));
+        .find(|notice| notice.starts_with("peer1 will use the updated inputs: "));
     assert!(
         said.unwrap()
             .contains("data: it has changed since the run began"),

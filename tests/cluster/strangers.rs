@@ -1,5 +1,5 @@
-//! Messages from strangers, messages that others send in a peer's name, and connections that do not speak a port's
-//! protocol.
+//! Messages from untrusted machines, messages that impersonate a peer, and connections that do not
+//! speak a port's protocol.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::process::{Command, Stdio};
@@ -40,8 +40,8 @@ fn call(cluster: &Cluster, key: &SigningKey) -> Visitor<StatusMessage> {
     )
 }
 
-/// Returns the files of the first peer, without its address book and the temporary file of that. The daemon writes the
-/// book in the background, whenever it learns more of a friend.
+/// Returns the files of the first peer, without its address book and the temporary file of that.
+/// The daemon writes the book in the background, whenever it learns more of a friend.
 fn stored(cluster: &Cluster) -> [BTreeMap<String, Vec<u8>>; 3] {
     ["data", "trusted", "barred"].map(|directory| {
         let mut files = cluster.peers[0].files(directory);
@@ -115,7 +115,7 @@ async fn unknown_keys_that_crowd_the_status_port_keep_no_trusted_one_out() {
     }
     for visitor in &mut crowd[..8] {
         assert!(
-            !visitor.end().await.in_order(),
+            !visitor.end().await.is_graceful(),
             "it is evicted before its time is over"
         );
     }
@@ -323,8 +323,8 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     for port in ports {
         for _ in 0..HALF_OPEN {
             let mut stream = TcpStream::connect(port).await.unwrap();
-            // The beginning of a TLS record. Somebody who sends nothing at all only checks whether the port answers. The
-            // connection may have been refused already.
+            // The beginning of a TLS record. Somebody who sends nothing at all only checks whether
+            // the port answers. The connection may have been refused already.
             let _ = stream.write_all(b"\x16").await;
             silent.push(stream);
         }

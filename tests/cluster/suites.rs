@@ -1,5 +1,5 @@
-//! Every kind of suite runs on peers: those with a `suite.toml`, Node's tests, and test262, whose files the peer puts
-//! together from the tree that was sent.
+//! Every kind of suite runs on peers: custom suites, Node's tests, and test262, whose files the
+//! peer assembles from the tree it received.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -114,7 +114,7 @@ async fn own_suites_run_on_peers() {
     let ran = run(&["engine", "--shell=/bin/true"]).await;
     assert!(
         ran.stderr()
-            .contains("a command names /bin/true, which lies outside of the tree"),
+            .contains("a command refers to /bin/true, which is outside the checkout"),
         "{}",
         ran.all()
     );
@@ -173,7 +173,8 @@ async fn a_peer_gets_the_tree_without_v8_and_runs_one_serial_test_at_a_time() {
     assert!(!ran.all().contains("alone"), "{}", ran.all());
 }
 
-/// Returns the verdict of each half, by name. The place in parentheses after the verdict is left out.
+/// Returns the verdict of each half, by name. The place in parentheses after the verdict is left
+/// out.
 fn verdicts(ran: &Ran) -> BTreeMap<String, String> {
     let lines = ran.stdout();
     let done = lines.lines().filter(|line| line.starts_with("test262/"));

@@ -1,4 +1,4 @@
-//! Trust spreads over links and is withdrawn.
+//! Propagation and revocation of trust over links.
 
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_net::trust::{Command, CommandError};
@@ -240,9 +240,17 @@ async fn an_unsaved_statement_is_reported_until_it_is_saved() {
         .join(format!("trusted/{own}.statement"));
     std::fs::create_dir(&file).unwrap();
     cluster.up(0).await;
-    let standings = cluster.shown(0).await.standings;
-    assert!(standings.unsaved_reason.unwrap().contains(&own.to_string()));
-    assert_eq!(standings.statement, None, "what is not on disk is not said");
+    let trust_snapshot = cluster.shown(0).await.trust_snapshot;
+    assert!(
+        trust_snapshot
+            .unsaved_reason
+            .unwrap()
+            .contains(&own.to_string())
+    );
+    assert_eq!(
+        trust_snapshot.statement, None,
+        "what is not on disk is not said"
+    );
     let unsaved = cluster
         .command(0, Command::Approve(cluster.peers[1].key))
         .await
@@ -256,10 +264,10 @@ async fn an_unsaved_statement_is_reported_until_it_is_saved() {
     std::fs::remove_dir(&file).unwrap();
     // The next statement replaces the one that was not written.
     cluster.revoke(0, 1).await;
-    let standings = cluster.shown(0).await.standings;
+    let trust_snapshot = cluster.shown(0).await.trust_snapshot;
     assert!(
-        standings.unsaved_reason.is_none() && standings.statement.is_some(),
-        "{standings:#?}"
+        trust_snapshot.unsaved_reason.is_none() && trust_snapshot.statement.is_some(),
+        "{trust_snapshot:#?}"
     );
     assert!(file.is_file());
     cluster.end().await;

@@ -1,4 +1,4 @@
-//! Links that tests make themselves: as strangers, runners, impostors.
+//! Helpers that let tests open links directly, posing as untrusted machines, runners or impostors.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -8,7 +8,7 @@ use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{
-    Admission, End, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls, WireMessage,
+    Admission, End, Link, LinkEvent, LinkUpdate, SendMessage, Settings, Tls, WireMessage,
 };
 use flotilla_net::trust::TrustedKeys;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -28,10 +28,10 @@ impl<M: WireMessage> Actor for Owner<M> {
     type Context = Context<Self>;
 }
 
-impl<M: WireMessage> Handler<LinkNews<M>> for Owner<M> {
+impl<M: WireMessage> Handler<LinkUpdate<M>> for Owner<M> {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<M>, _: &mut Self::Context) {
+    fn handle(&mut self, news: LinkUpdate<M>, _: &mut Self::Context) {
         let _ = self.0.send(news.what);
     }
 }

@@ -1,7 +1,8 @@
-//! The Work port: runners of trusted peers wait in a queue or share the machine, and nobody else gets in.
+//! The Work port: runners on trusted peers either queue or share the machine, and all others are
+//! rejected.
 
 use flotilla_messages::port::local::{Answer, Exclusion, Question};
-use flotilla_messages::port::work::{RemoteEnding, RemoteNews, Share, WorkMessage};
+use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, Share, WorkMessage};
 use serde_bytes::ByteBuf;
 use support::Fixture;
 use support::client::{Files, lease};
@@ -116,7 +117,7 @@ async fn a_second_run_of_the_same_key_and_tree_gets_the_next_free_slot_and_its_o
     second.say(WorkMessage::Withdraw(vec![1]));
     let news = second.news(1).await;
     assert!(
-        matches!(news[..], [RemoteNews::Finished { lease: 1, .. }]),
+        matches!(news[..], [LeaseUpdate::Finished { lease: 1, .. }]),
         "no slot is free: {news:?}"
     );
     first.say(WorkMessage::Withdraw(vec![1]));
@@ -187,7 +188,7 @@ async fn a_heavy_test_of_a_client_waits_for_that_of_a_local_run_and_others_pass_
     client.say(WorkMessage::Assign(vec![heavy, lease(2, "good")]));
     let news = client.news(1).await;
     assert!(
-        matches!(news[..], [RemoteNews::Started { lease: 2, .. }, _]),
+        matches!(news[..], [LeaseUpdate::Started { lease: 2, .. }, _]),
         "{news:?}"
     );
     drop(own);

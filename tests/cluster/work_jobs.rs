@@ -1,4 +1,4 @@
-//! The Work port of a real daemon, with clients written by hand.
+//! Tests of a real daemon's Work port, using hand-written clients.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use flotilla_messages::for_tests::processes_in;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::port::local::{Answer, Question};
-use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{JudgedRun, LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Exit, Judge, Outcome, Program};
 
 use crate::cables::Cable;
@@ -502,7 +502,7 @@ async fn claimed_slots_are_taken_from_the_guests_and_given_back() {
             }
             WorkMessage::News(news) => {
                 let second =
-                    |news: &RemoteNews| matches!(news, RemoteNews::Started { lease: 2, .. });
+                    |news: &LeaseUpdate| matches!(news, LeaseUpdate::Started { lease: 2, .. });
                 assert!(!news.iter().any(second), "two run where one slot is left");
             }
             other => panic!("{other:?}"),

@@ -26,7 +26,7 @@ import warnings
 from filecheck.main import main
 from filecheck.regex import posix_to_python_regex
 
-LIMIT = 3.0  # time limit of the package for one case, in seconds
+LIMIT = 3.0  # timeout of the package for one case, in seconds
 
 
 # The two judges: each returns whether the test passes, and why not.
@@ -370,7 +370,7 @@ def compare(args, name, test, output, work):
 
 def is_documented_difference(told, why):
     """Whether one of the two cannot use the test at all, by what each says; see "CHECK lines" in docs/reference/v8.md."""
-    refused_here = ["cannot be checked: the regular expression", "which is no number", "more steps than are allowed"]
+    refused_here = ["cannot be checked: the regular expression", "which is not a number", "more steps than are allowed"]
     return "Malformed regex" in told or any(words in why for words in refused_here)
 
 

@@ -19,7 +19,7 @@ mjsunit.
 unexpected are compared by test and variant; where it does not report the variant (before about V8 3.19), by test and
 number of unexpected variants.
 
---timeout SECONDS sets the time limit of both runners: the trees' own limit of a minute or more would be spent on every
+--timeout SECONDS sets the timeout of both runners: the trees' own limit of a minute or more would be spent on every
 test that hangs in the shell.
 """
 

@@ -30,7 +30,7 @@ NODE_EDITS = [
     ("a default turned round", "es-module", [(TESTPY, "tst.parallel = True", "tst.parallel = False")]),
     ("a default turned round", "abort", [(TESTPY, "disable_core_files = True", "disable_core_files = False")]),
     ("a default turned round", "known_issues", [("test/known_issues/testcfg.py", "expect_fail = 1", "expect_fail = 0")]),
-    ("another time limit", "abort", [(RUNNER, "default=120", "default=90")]),
+    ("another timeout", "abort", [(RUNNER, "default=120", "default=90")]),
     ("a flag added", "abort", [(TESTPY, r"result \+= \[self.file\]", "result += ['--no-warnings', self.file]")]),
     ("a flag added", "wasi", [("test/wasi/testcfg.py", r"'wasi'\)", "'wasi', ['--no-warnings'])")]),
     ("a flag added", "message", [("test/message/testcfg.py", r"result.append\(self.file\)", "result += ['--no-warnings', self.file]")]),
@@ -84,13 +84,13 @@ def problem(tree, kind, words, replacements):
         before = runner(tree, listing)
     with edited(tree, replacements):
         after, verified, blind = runner(tree, listing), runner(tree, ["verify", *words]), runner(tree, listing, path="")
-    if after.returncode != 0 or "was not asked" in after.stderr:
+    if after.returncode != 0 or "was not queried" in after.stderr:
         return f"the tree is not asked: {after.stderr}"
     if verified.returncode != 0:
         return f"the runners differ: {verified.stdout}{verified.stderr}"
     if (sorted(before.stdout.splitlines()) == sorted(after.stdout.splitlines())) != (kind == RENAMES):
         return "the listing should change if, and only if, the edit does more than to rename"
-    if "was not asked for its tests" not in blind.stderr:
+    if "was not queried for its tests" not in blind.stderr:
         return f"no doubt without Python: {blind.stderr}"
     return None
 

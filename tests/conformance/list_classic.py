@@ -22,7 +22,7 @@ f = open(out, 'w')
 
 
 def instructions(runner, t):
-  """The command of a test without empty words, as in commands.Execute, and its time limit in seconds."""
+  """The command of a test without empty words, as in commands.Execute, and its timeout in seconds."""
   if hasattr(t, 'get_command'):
     command = t.get_command(runner.context)
     return [command.shell] + [c for c in command.args if c != ''], command.timeout

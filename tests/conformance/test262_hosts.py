@@ -78,7 +78,7 @@ def main():
             failures = json.load(file)["results"]
     groups = collections.defaultdict(set)
     for failure in failures:
-        reason = re.sub(r" \(ended with exit code \d+\)", "", failure.get("why") or failure["result"])
+        reason = re.sub(r" \(exited with code \d+\)", "", failure.get("why") or failure["result"])
         groups[reason[:160]].add(failure["name"].removeprefix("test262/"))
     for reason, names in sorted(groups.items(), key=lambda group: (-len(group[1]), group[0])):
         print(f"{len(names):4} {reason}")

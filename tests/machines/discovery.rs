@@ -13,7 +13,7 @@ use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::MachineName;
 use flotilla_net::discovery::{
-    Announced, Census, Discovery, DiscoverySetup, GetCensus, Network, Notice, OwnState,
+    Announced, Discovery, DiscoverySetup, GetPeerList, Network, Notice, OwnState, PeerList,
     StopDiscovery,
 };
 use flotilla_net::membership::Peer;
@@ -86,7 +86,8 @@ fn three_machines_on_a_network_trust_over_a_chain_until_it_is_withdrawn() {
     }
 }
 
-/// Gives the machines IPv6 addresses instead of those of IPv4, without the usual wait for duplicates.
+/// Gives the machines IPv6 addresses instead of those of IPv4, without the usual wait for
+/// duplicates.
 fn only_ipv6(bridge: &Bridge, global: bool) {
     for name in bridge.hosts() {
         let host = bridge.host(name);
@@ -126,7 +127,8 @@ fn runs_there(host: &Host, tree: &Fixture, options: &[&str], place: &str) {
     );
 }
 
-/// Regression: the peer was known by its link-local address without the interface, and no test ever ran there.
+/// Regression: the peer was known by its link-local address without the interface, and no test ever
+/// ran there.
 #[test]
 #[ignore = "needs root, namespaces"]
 fn tests_run_on_a_peer_without_ipv4() {
@@ -179,8 +181,9 @@ impl Handler<Notice> for Registry {
     }
 }
 
-/// Runs a peer in this namespace until it has seen all others. Then the first peer leaves, and the others notice.
-fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Census> {
+/// Runs a peer in this namespace until it has seen all others. Then the first peer leaves, and the
+/// others notice.
+fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<PeerList> {
     std::thread::spawn(move || {
         let file = File::open(format!("/var/run/netns/{namespace}")).unwrap();
         // Affects only this thread and those it starts.
@@ -207,22 +210,23 @@ fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Cens
                 notices: Registry(sender).start().recipient(),
             };
             let discovery = Discovery::start(setup).unwrap();
-            // Every arrival and departure causes a notice, so there is no need to look before the next one.
+            // Every arrival and departure causes a notice, so there is no need to look before the
+            // next one.
             let mut until = async |count: usize| {
                 let end = Instant::now() + PATIENCE;
                 loop {
-                    let census = discovery.send(GetCensus).await.unwrap();
-                    if census.peers.len() == count {
-                        return census;
+                    let peer_list = discovery.send(GetPeerList).await.unwrap();
+                    if peer_list.peers.len() == count {
+                        return peer_list;
                     }
                     let notice = timeout_at(end, notices.recv()).await;
                     assert!(
                         notice.is_ok(),
-                        "host {n} does not see {count} peers: {census:?}"
+                        "host {n} does not see {count} peers: {peer_list:?}"
                     );
                 }
             };
-            let census = until(usize::from(HOSTS) - 1).await;
+            let peer_list = until(usize::from(HOSTS) - 1).await;
             let others = timeout_at(Instant::now() + PATIENCE, all_are_seen.wait()).await;
             assert!(others.is_ok(), "host {n} waits for the others");
             if n == 1 {
@@ -230,7 +234,7 @@ fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Cens
             } else {
                 until(usize::from(HOSTS) - 2).await;
             }
-            census
+            peer_list
         })
     })
 }
@@ -244,8 +248,8 @@ fn three_hosts_on_a_bridge_without_a_default_route_find_each_other() {
         .map(|n| host(bridge.host(&n.to_string()), n, all_are_seen.clone()))
         .collect();
     for (n, host) in (1_u8..).zip(hosts) {
-        let census = host.join().unwrap();
-        let mut seen: Vec<SocketAddr> = census
+        let peer_list = host.join().unwrap();
+        let mut seen: Vec<SocketAddr> = peer_list
             .peers
             .iter()
             .flat_map(Peer::status_addresses)
@@ -257,6 +261,6 @@ fn three_hosts_on_a_bridge_without_a_default_route_find_each_other() {
             .map(|other| (Ipv4Addr::new(10, 78, 0, other), 9994).into())
             .collect();
         assert_eq!(seen, expected, "host {n}");
-        assert!(census.heard.good > 0 && census.heard.forged == 0);
+        assert!(peer_list.heard.good > 0 && peer_list.heard.forged == 0);
     }
 }

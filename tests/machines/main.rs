@@ -1,5 +1,5 @@
-//! Several machines with the real programs: `peerd` by itself, runs on peers, networks with faults, and workers that are
-//! started by ssh, by Slurm or through the Remote Execution API.
+//! Multi-machine tests with the real binaries: `peerd` on its own, runs on peers, faulty networks,
+//! and workers started through ssh, Slurm or the Remote Execution API.
 
 #![cfg(target_os = "linux")]
 #![allow(

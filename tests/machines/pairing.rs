@@ -1,5 +1,5 @@
-//! The first hour with several machines, as README and docs/tutorials/cluster.md describe it: two commands on each machine, and one
-//! confirmation for each pair. Needs root and iproute2.
+//! First-time cluster setup, as described in the README and docs/tutorials/cluster.md: two commands
+//! on each machine, and one confirmation per pair. Needs root and iproute2.
 
 use std::process::{Child, Command};
 use std::time::Duration;
@@ -203,8 +203,8 @@ fn a_person_who_sees_another_code_says_no_and_nothing_is_approved() {
     hosts[0].until_sees("they trust each other", &hosts[1], usable);
 }
 
-/// Regression: the name that `peerd status` shows was no argument of `revoke`; the third machine was lost without a word
-/// about how to keep it; and the revoked one went on as if it were paired.
+/// Regression: the name that `peerd status` shows was no argument of `revoke`; the third machine
+/// was lost without a word about how to keep it; and the revoked one went on as if it were paired.
 #[test]
 #[ignore = "needs root, namespaces"]
 fn revoking_a_machine_by_name_tells_both_sides_what_has_changed() {

@@ -1,4 +1,5 @@
-//! The real runner and the real `peerd`: the runner takes its identity from a home, and tests run on other machines.
+//! End-to-end tests of `runner` with `peerd`: the runner loads its identity from a home directory,
+//! and tests run on other machines.
 
 use std::fs;
 use std::path::Path;
@@ -247,7 +248,7 @@ fn a_peer_that_is_killed_during_a_run_costs_no_verdict() {
 }
 
 #[test]
-fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
+fn peers_marks_a_peer_that_rejects_every_run_and_keeps_its_last_reason() {
     let (peer, own) = two();
     own.start(&[]);
     let address = peer.ports().unwrap().work.to_string();
@@ -261,10 +262,10 @@ fn peers_marks_a_peer_that_refuses_every_run_and_keeps_its_last_reason() {
         assert_eq!(ran.code(), Some(code), "{}", ran.all());
         let shown = own.done(&["peers"]);
         let is_refusal =
-            |line: &str| line.starts_with("  last refused a run on ") && line.contains("blobs");
+            |line: &str| line.starts_with("  last rejected a run on ") && line.contains("blobs");
         assert!(shown.lines().any(is_refusal), "{shown}");
         own.done(&["peers", "--json"])
-            .contains(r#""refuses_every_run":true"#)
+            .contains(r#""rejects_every_run":true"#)
     };
     fs::write(peer.path("blobs"), "in the way of the store").unwrap();
     assert_eq!([5, 5].map(shown_after_run), [false, true]);

@@ -1,4 +1,4 @@
-//! Paths, line ends, open files and records that cause trouble on some system.
+//! Paths, line endings, open files and records that cause trouble on some operating system.
 
 use std::fs::File;
 
@@ -203,7 +203,8 @@ fn a_report_that_another_program_has_locked_is_an_error_before_any_test_runs() {
     assert!(!tree.path("ran").exists());
 }
 
-/// Imports the log of a run in which `mjsunit/deep/crashes` had the order `crash`, and checks what can be done with it.
+/// Imports the log of a run in which `mjsunit/deep/crashes` had the order `crash`, and checks what
+/// can be done with it.
 #[track_caller]
 fn assert_record_is_understood(system: &str, shown: &[&str]) {
     let log = repository(&format!("tests/portable/logs/{system}.ndjson"));
@@ -225,5 +226,8 @@ fn a_record_from_linux_is_shown_as_it_was_there() {
 #[test]
 fn a_record_from_windows_is_shown_as_it_was_there() {
     let command = r"Command: cd -LiteralPath C:\engine; C:\engine\out\d8.exe --test ";
-    assert_record_is_understood("windows", &["exit code 3221225477 [C0000005]", command]);
+    assert_record_is_understood(
+        "windows",
+        &["exited with code 3221225477 [C0000005]", command],
+    );
 }

@@ -1,4 +1,4 @@
-//! What is expected of tests, and how that is brought up to date.
+//! Test expectations, and updating them.
 
 use crate::tree::{Tree, has};
 

@@ -1,7 +1,7 @@
 //! Local runs of the real `runner`, with tests that pass on Linux, macOS and Windows.
 //!
-//! The engine is the [stub](stub.rs), so these tests need no shell. Each feature has a test here; its details are tested
-//! on Linux, in `tests/cli`. `.ci/full windows` runs this binary under Wine.
+//! The engine is the [stub](stub.rs), so these tests need no shell. Each feature has a test here;
+//! its details are tested on Linux, in `tests/cli`. `.ci/full windows` runs this binary under Wine.
 
 #![allow(
     clippy::unwrap_used,

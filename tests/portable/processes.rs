@@ -1,4 +1,4 @@
-//! How tests end: crashes, time limits, interruptions, and the processes that they leave.
+//! How test processes terminate: crashes, timeouts, interruptions and leaked processes.
 
 use crate::tree::{Tree, exe};
 
@@ -25,7 +25,7 @@ fn only_some_exit_codes_are_crashes_and_all_are_shown_unsigned() {
         ("0x80000003", "CRASH  ", "2147483651 [80000003]"),
         ("0xC0000409", "FAIL  ", "3221226505 [C0000409]"),
         ("-1", "FAIL  ", "4294967295 [FFFFFFFF]"),
-        ("3", "FAIL  ", "exit code 3"),
+        ("3", "FAIL  ", "exited with code 3"),
     ] {
         let tree = Tree::v8(&[("a", &format!("exit {code}"))]);
         tree.run(&[]).says(1, &[outcome, shown]);
@@ -102,7 +102,8 @@ fn a_command_that_lists_tests_ends_with_the_run() {
     run.finish().says(3, &["not all tests were listed"]);
 }
 
-/// Each stream has more than a pipe holds, so a runner that read one after the other would wait for ever.
+/// Each stream has more than a pipe holds, so a runner that read one after the other would wait for
+/// ever.
 #[test]
 fn a_flood_on_both_streams_is_judged_to_its_end_and_cut() {
     let line = "x".repeat(1000);

@@ -1,4 +1,4 @@
-//! What is kept of runs: the history and the records.
+//! Data that persists between runs: the history and the run records.
 
 use crate::tree::{Tree, has};
 

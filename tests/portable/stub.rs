@@ -1,18 +1,20 @@
-//! An engine for the portable tests, which have no `sh`. It obeys the words in the `.js` files that it is given, one order on each line:
+//! A stub engine for the portable tests, which cannot rely on `sh`. It executes the `.js` files
+//! passed to it as a list of commands, one per line:
 //!
-//! | order | effect |
+//! | command | effect |
 //! |---|---|
 //! | `print TEXT`, `warn TEXT` | writes a line to stdout or stderr; `\r` stands for a carriage return |
 //! | `arguments`, `variable NAME` | prints each argument in brackets, or the value of a variable |
-//! | `exit CODE` | ends with a decimal or hexadecimal code |
-//! | `crash` | writes to memory that is not there |
+//! | `exit CODE` | exits with a decimal or hexadecimal code |
+//! | `crash` | writes to an invalid address |
 //! | `create FILE`, `require FILE` | creates a file; fails unless it exists |
 //! | `fail-once FILE` | fails if the file does not exist yet, and creates it |
-//! | `lock FILE` | holds a lock until the end, and fails if another process has it |
-//! | `wait NAME` | reports to the Rust test under this name, and waits until that lets it go on |
-//! | `leave NAME` | starts a child that waits likewise and holds stdout open, and goes on |
+//! | `lock FILE` | holds a lock until exit, and fails if another process holds it |
+//! | `wait NAME` | reports to the Rust test under this name, and blocks until the test releases it |
+//! | `leave NAME` | spawns a child that waits likewise and holds stdout open, then continues |
 //!
-//! A line that begins with `//` is a comment. The stub also answers what `runner` asks of Node and of GoogleTest.
+//! A line that starts with `//` is a comment. The stub also responds to the queries that `runner`
+//! makes to Node and GoogleTest binaries.
 
 #![allow(
     clippy::unwrap_used,
@@ -99,7 +101,8 @@ fn report(name: &str) -> TcpStream {
     connection
 }
 
-/// Waits until the Rust test closes the connection. It does so at its end at the latest, so no stub stays for ever.
+/// Waits until the Rust test closes the connection. It does so at its end at the latest, so no stub
+/// stays for ever.
 fn wait(mut connection: TcpStream) {
     let _ = io::copy(&mut connection, &mut io::sink());
 }

@@ -1,4 +1,4 @@
-//! What differs between the systems.
+//! Behaviour that differs between operating systems.
 
 use crate::selecting::selected;
 use crate::tree::{Ran, Tree};

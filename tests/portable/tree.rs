@@ -1,4 +1,4 @@
-//! Trees whose engine is the stub, and the runs on them.
+//! Test fixture: trees whose engine is the stub, and helpers to run them.
 
 use std::env::consts::EXE_SUFFIX;
 use std::fs;
@@ -115,7 +115,8 @@ impl Tree {
         tree
     }
 
-    /// Returns the root. Its name has a blank and letters outside of ASCII, so that every test meets these.
+    /// Returns the root. Its name has a blank and letters outside of ASCII, so that every test
+    /// meets these.
     pub fn root(&self) -> PathBuf {
         self.dir.path().join("the trée 木")
     }
@@ -163,7 +164,8 @@ impl Tree {
             .env("FLOTILLA_HOME", self.dir.path().join("home"))
             .env("XDG_CACHE_HOME", self.dir.path().join("cache"))
             .env("XDG_CONFIG_HOME", self.dir.path().join("config"))
-            // What a debugger prints differs between machines, and it would run crashing tests twice.
+            // What a debugger prints differs between machines, and it would run crashing tests
+            // twice.
             .env("FLOTILLA_RUNNER__STACKS", "0")
             // These tests may themselves run there.
             .env_remove("GITHUB_ACTIONS")
@@ -197,7 +199,7 @@ impl Tree {
     pub fn waiting(&self) -> Waiting {
         let listener = self.listener.try_clone().unwrap();
         let (sender, receiver) = mpsc::channel();
-        // `accept` has no time limit of its own.
+        // `accept` has no timeout of its own.
         thread::spawn(move || sender.send(listener.accept().unwrap().0));
         let connection = receiver.recv_timeout(PATIENCE).expect("no stub waits");
         connection.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -248,7 +250,8 @@ impl Running {
         assert!(lines.any(|line| line.unwrap().contains(text)));
     }
 
-    /// Waits for its end. On Windows, a process that it leaves behind keeps its pipes open, so look for those first.
+    /// Waits for its end. On Windows, a process that it leaves behind keeps its pipes open, so look
+    /// for those first.
     pub fn finish(mut self) -> Ran {
         Ran::new(self.0.take().unwrap().wait_with_output().unwrap())
     }

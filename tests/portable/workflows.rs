@@ -1,4 +1,4 @@
-//! Commands around runs: `init`, `--baseline`, `--watch` and `bisect`.
+//! Workflows built on top of runs: `init`, `--baseline`, `--watch` and `bisect`.
 
 use crate::tree::{Ran, Tree, has};
 

@@ -1,14 +1,16 @@
 //! The client side of running tests on other machines. Linux only.
 //!
-//! A tour, in the order of a run:
+//! The modules, in the order in which a run uses them:
 //!
-//! 1. [`daemon_client`] asks this machine's daemon which peers can be used, and hears when that changes.
-//! 2. [`peers`] waits until peers are worth asking, scans the inputs, and decides whom to dial, and when to dial again.
-//! 3. [`launch`] starts the peers that have no daemon: by ssh, by a command, or through Slurm.
-//! 4. [`proxy`] speaks with one peer, and makes it look to the scheduler like any other executor.
+//! 1. [`daemon_client`] queries the local daemon for usable peers, and watches for changes.
+//! 2. [`peers`] waits until using peers would save time, scans the inputs, and decides which peers
+//!    to dial and when to retry.
+//! 3. [`launch`] starts workers (peers without a daemon) over ssh, with a command, or through
+//!    Slurm.
+//! 4. [`proxy`] talks to a single peer, and presents it to the scheduler as an ordinary executor.
 //!
-//! The decisions are made by cores without a clock or a socket, [`peers::PeersCore`] and [`proxy::ProxyCore`], which the
-//! simulator drives too.
+//! The decision logic lives in two pure state machines without clocks or sockets,
+//! [`peers::PeersCore`] and [`proxy::ProxyCore`], so that the simulator can drive it too.
 
 pub mod daemon_client;
 pub mod launch;

@@ -1,4 +1,5 @@
-//! A complete daemon: its ports, its actors, and its shutdown.
+//! The daemon behind `peerd`: it finds other machines, keeps track of which ones are trusted, and
+//! runs tests for them. This crate wires the ports and actors together and manages their lifecycle.
 //!
 //! ```text
 //!            Local port      Work port       Status port          UDP
@@ -12,19 +13,23 @@
 //!            └──TrustOrder──▶ StatusHandler     PeerRegistry ◀───────┘
 //! ```
 //!
-//! A tour: [`Daemon::start`] reads a home directory, opens the ports and starts one actor for each.
-//! `local` answers this machine's own runners and commands. [`status`] keeps the links between
-//! daemons, over which trust travels. [`work`] runs the tests of trusted peers. [`registry`] combines
-//! discovery and trust to decide who is dialled, and `pairing` lets people make two machines trust each
-//! other by comparing a code. A worker ([`serve_runner`]) is the Work port alone, for the runner that
-//! started it.
+//! [`Daemon::start`] reads a home directory, opens the ports and starts one actor for each.
 //!
-//! Imports go one way: from `local` to `work` and `pairing`, from those to `registry`, and from there to `status`. To
-//! report in the other direction, an actor holds only a `Recipient` of its message, which `start` supplies.
+//! - `local` serves runners and `peerd` commands on this machine.
+//! - [`status`] maintains the links between daemons, which carry trust statements.
+//! - [`work`] runs tests for trusted peers.
+//! - [`registry`] combines discovery and trust to decide which peers to dial.
+//! - `pairing` lets users establish trust between two machines by comparing a code.
+//!
+//! A worker ([`serve_runner`]) is a standalone Work port that serves a single runner.
+//!
+//! Imports point one way: from `local` to `work` and `pairing`, from those to `registry`, and from
+//! there to `status`. To report in the other direction, an actor holds only a `Recipient` for the
+//! message, which `start` supplies.
 //!
 //! Threads: the main arbiter, and one each for trust, input stores and discovery's sockets.
 //!
-//! Invariants: when an actor dies, the daemon ends; only keys that are trusted at the moment can have tests run.
+//! Invariants: if any actor dies, the daemon exits. Only currently trusted keys can run tests.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -1,16 +1,17 @@
-//! How a daemon ends: the events that its actors raise, and the order that stops them.
+//! Daemon shutdown: the events that actors raise, and the message that stops them.
 
 use actix::Message;
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_runtime::ActorDied;
 
-/// What the program around a daemon must act on. All but [`Self::PageWanted`] end the daemon.
+/// An event that the host program must handle. All except [`Self::PageRequested`] shut the daemon
+/// down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DaemonEvent {
     /// A client of the Local port asked the daemon to shut down.
     Asked,
     /// A client of the Local port asked for the cluster page.
-    PageWanted,
+    PageRequested,
     /// The actor with this name has died. The daemon cannot work without it.
     Died(&'static str),
 }
@@ -21,11 +22,11 @@ impl From<ActorDied> for DaemonEvent {
     }
 }
 
-/// Has the handler of a port close all links with Bye, accept no new ones, and end. The Work handler
-/// answers when nothing of any job is left, or when the wait for that times out.
+/// Tells a port's handler to close all links with Bye, stop accepting new ones, and exit. The Work
+/// handler replies once all jobs are cleaned up, or when the cleanup times out.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Stop {
-    /// The reason, shown to users at the other ends.
-    pub reason: Farewell,
+    /// The reason, shown to users on the remote machines.
+    pub reason: CloseReason,
 }

@@ -7,7 +7,8 @@ use flotilla_messages::port::local::{Overview, PeerView};
 use crate::local::{GetStatus, LocalHandler};
 use crate::status::{GetActivities, StatusHandler};
 
-/// Reads the state of a daemon, from any thread, and can give it no orders. Answers are `None` once it shuts down.
+/// A read-only handle to a daemon, usable from any thread. Its methods return `None` once the
+/// daemon shuts down.
 #[derive(Clone)]
 pub struct Observer {
     pub(crate) local: Addr<LocalHandler>,
@@ -15,13 +16,13 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Returns the daemon's view of itself and of all peers.
+    /// Returns the status of the daemon and of all its peers.
     pub async fn status(&self) -> Option<(Overview, Vec<PeerView>)> {
         self.local.send(GetStatus).await.ok()
     }
 
-    /// Returns what the machines are doing, and adds that to the last hour. Neighbours report only while this is
-    /// called every few seconds.
+    /// Returns the current activity of all machines and records it in the one-hour history.
+    /// Neighbours keep reporting only while this is called every few seconds.
     pub async fn activities(&self) -> Option<Activities> {
         self.status.send(GetActivities).await.ok()
     }

@@ -1,4 +1,4 @@
-//! What the handlers of all ports share: how links are dialled and accepted, and how a listener is shown.
+//! Code shared by all port handlers: dialling, listening, and reporting a listener's state.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -10,13 +10,13 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{PortView, RefusalView};
 use flotilla_net::Endpoint;
 use flotilla_net::link::{
-    self, Link, LinkNews, Listening, Quotas, RefusedConnection, Tls, WireMessage, listen,
+    self, Link, LinkUpdate, Listening, Quotas, RefusedConnection, Tls, WireMessage, listen,
 };
 
-/// What the links of one port have in common, whether they are accepted here or dialled.
+/// The configuration shared by all links of one port, whether accepted or dialled.
 #[derive(Clone)]
 pub struct Port {
-    /// Decides which keys may have a link.
+    /// Decides which keys may connect.
     pub tls: Tls,
     /// The Hello, the timeouts and the limits of the links.
     pub settings: Rc<link::Settings>,
@@ -29,7 +29,7 @@ impl Port {
         number: u64,
         address: SocketAddr,
         expected: Option<Fingerprint>,
-        owner: Recipient<LinkNews<M>>,
+        owner: Recipient<LinkUpdate<M>>,
     ) -> Addr<Link<M>> {
         Link::dial(
             number,
@@ -41,11 +41,11 @@ impl Port {
         )
     }
 
-    /// Returns the Status port as it is dialled for pairing.
+    /// Returns a copy of the Status port that is configured for dialling pairing links.
     pub fn for_pairing(&self) -> Self {
         let mut settings = link::Settings::clone(&self.settings);
         settings.hello.pairing = true;
-        // Any stranger can ask to be dialled, and must not fill the log.
+        // Any untrusted machine can trigger these dials, and must not be able to flood the log.
         settings.level = log::Level::Debug;
         Self {
             tls: self.tls.clone(),
@@ -53,12 +53,12 @@ impl Port {
         }
     }
 
-    /// Opens a listener, whose links `owner` gets.
+    /// Opens a listener that hands accepted links to `owner`.
     pub async fn listen<M: WireMessage>(
         &self,
         at: Endpoint,
         quotas: Quotas,
-        owner: &Recipient<LinkNews<M>>,
+        owner: &Recipient<LinkUpdate<M>>,
     ) -> io::Result<Listening> {
         listen(
             at,
@@ -71,7 +71,7 @@ impl Port {
     }
 }
 
-/// A redirection of connections to other addresses. The default redirects none.
+/// Redirects outgoing connections to other addresses. The default redirects nothing.
 #[derive(Clone, Default)]
 pub struct Route(Option<Rc<dyn Fn(SocketAddr) -> SocketAddr>>);
 
@@ -97,12 +97,12 @@ impl fmt::Debug for Route {
     }
 }
 
-/// Asks for the state of a port's listener; answered by `None` once the port is closed.
+/// Requests the state of a port's listener. The reply is `None` once the port is closed.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<PortView>")]
 pub struct GetPortView;
 
-/// Returns the state of the listener with this name, as it is shown to users.
+/// Returns the user-facing state of a listener.
 pub fn port_view(name: &str, listening: &Listening) -> PortView {
     let occupancy = listening.occupancy();
     let view = |refusal: RefusedConnection| RefusalView {

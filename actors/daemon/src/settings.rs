@@ -13,36 +13,39 @@ use flotilla_net::trust::{MAX_TRUSTED, Policy};
 use crate::port::Route;
 use crate::work::WorkSettings;
 
-/// The number of machines that discovery remembers by default, beyond those that can be trusted.
+/// How many untrusted machines discovery remembers by default, on top of the maximum number of
+/// trusted ones.
 const ROOM_FOR_STRANGERS: usize = 2000;
 
 /// The settings of a daemon. For port 0, the system chooses a port.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// A TCP address for the Local port, in addition to its unix socket in the home. Should be a loopback address, since
-    /// other machines get no answer anyway.
+    /// A TCP address for the Local port, in addition to the unix socket in the home directory.
+    /// Should be a loopback address, since other machines are rejected anyway.
     pub local: Option<SocketAddr>,
     /// The address of the Work port, for runners of peers.
     pub work: SocketAddr,
     /// The address of the Status port, over which daemons exchange trust statements.
     pub status: SocketAddr,
-    /// Number of tests that run at a time.
+    /// Number of tests that run concurrently.
     pub slots: u16,
-    /// How peers are found at first sight. `None`: only by pairing with an address, and by hints.
+    /// The settings for UDP discovery. If `None`, peers are found only by pairing with an address,
+    /// and through hints.
     pub discovery: Option<UdpSettings>,
     /// The policy for chains of trust.
     pub trust: Policy,
-    /// The limits on the links of Work and of Status, as far as the limit of open files allows.
+    /// The connection quotas of the Work and Status ports. Reduced if the open file limit requires
+    /// it.
     pub quotas: Quotas,
     /// The timeouts of links between daemons.
     pub timing: Timing,
-    /// The protocol versions that this daemon speaks; only tests use others than those of this build.
+    /// The protocol versions that this daemon supports. Only tests override this build's versions.
     pub versions: Versions,
     /// The settings of the Work port.
     pub work_settings: WorkSettings,
     /// Redirects connections to other daemons; used only by tests that cut connections.
     pub route: Route,
-    /// The name under which other machines see this one; may be empty.
+    /// The name that other machines display for this one; may be empty.
     pub name: String,
 }
 
@@ -68,9 +71,9 @@ impl Default for UdpSettings {
 }
 
 impl Default for Settings {
-    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP 9993; as many slots
-    /// as the machine can run in parallel. Between daemons, heartbeats are sent every 3 s; a peer is suspected after 7
-    /// s and lost after 12 s.
+    /// Returns the defaults: Local without TCP, Work 9992 and Status 9994 on all addresses, UDP
+    /// 9993; as many slots as the machine can run in parallel. Between daemons, heartbeats are sent
+    /// every 3 s; a peer is suspected after 7 s and lost after 12 s.
     fn default() -> Self {
         let any = |port| SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
         let slots = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);

@@ -9,7 +9,7 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::statement::{SignedStatement, Statement};
 use flotilla_net::discovery::{Interfaces, Network};
 use flotilla_net::trust::identity::Home;
-use flotilla_net::trust::{Command, GetStandings, GetStatements, StopTrustStore, TrustInput};
+use flotilla_net::trust::{Command, GetStatements, GetTrustSnapshot, StopTrustStore, TrustInput};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 use serde_bytes::ByteBuf;
@@ -20,7 +20,7 @@ use super::{Daemon, DaemonEvent, Settings, StartError};
 use crate::registry::GetPeers;
 
 /// Longer than anything takes here.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn home() -> (TempDir, Home) {
     let dir = tempfile::tempdir().unwrap();
@@ -68,8 +68,8 @@ async fn a_port_that_is_taken_is_named_and_nothing_is_left_running() {
             .to_string()
             .starts_with(&format!("cannot listen on {address} (Work port): "))
     );
-    // The failed start had already opened the Status port. The port is free as soon as the task of its listener has
-    // ended.
+    // The failed start had already opened the Status port. The port is free as soon as the task of
+    // its listener has ended.
     drop(taken);
     let again = async {
         loop {
@@ -80,7 +80,7 @@ async fn a_port_that_is_taken_is_named_and_nothing_is_left_running() {
             }
         }
     };
-    let daemon = tokio::time::timeout(PATIENCE, again).await.unwrap();
+    let daemon = tokio::time::timeout(TEST_TIMEOUT, again).await.unwrap();
     assert_eq!(
         (daemon.addresses().status, daemon.addresses().work),
         (status, address)
@@ -156,11 +156,11 @@ async fn the_death_of_an_actor_is_the_end_of_the_daemon() {
             .send(GetPeers)
             .await
             .unwrap()
-            .standings
+            .trust_snapshot
             .keys
             .is_empty()
     );
-    assert!(daemon.trust().send(GetStandings).await.is_err());
+    assert!(daemon.trust().send(GetTrustSnapshot).await.is_err());
     daemon.stop("done").await;
 }
 

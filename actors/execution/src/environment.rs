@@ -1,12 +1,13 @@
-//! The environment of tests that run for another machine: on a peer, or in an action of `--remote`.
+//! The environment for tests that run on behalf of another machine: on a peer, or in a `--remote`
+//! action.
 
 use std::ffi::OsString;
 use std::path::Path;
 
-/// True if a client's variable may be passed on to its tests. Variables that decide which code runs, or that are this
-/// machine's own, may not.
+/// Whether a client's environment variable may be forwarded to its tests. Variables that affect
+/// which code runs, or that are specific to this machine, are not forwarded.
 pub fn is_passed_on(name: &str) -> bool {
-    const OWN: [&str; 9] = [
+    const MACHINE_SPECIFIC: [&str; 9] = [
         "PATH",
         "HOME",
         "TMPDIR",
@@ -17,18 +18,24 @@ pub fn is_passed_on(name: &str) -> bool {
         "XDG_RUNTIME_DIR",
         "DBUS_SESSION_BUS_ADDRESS",
     ];
-    const FAMILIES: [&str; 3] = ["LD_", "DYLD_", "FLOTILLA_"];
-    // This variable only decides when symbols are bound. V8's builds with `sandbox_hardware_support` need it.
+    const BLOCKED_PREFIXES: [&str; 3] = ["LD_", "DYLD_", "FLOTILLA_"];
+    // This variable only decides when symbols are bound. V8's builds with
+    // `sandbox_hardware_support` need it.
     if name == "LD_BIND_NOW" {
         return true;
     }
-    let sound = !name.is_empty() && !name.contains(['=', '\0']);
-    sound && !OWN.contains(&name) && !FAMILIES.iter().any(|family| name.starts_with(family))
+    let is_valid = !name.is_empty() && !name.contains(['=', '\0']);
+    is_valid
+        && !MACHINE_SPECIFIC.contains(&name)
+        && !BLOCKED_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
 }
 
-/// Returns the environment of a job's tests: this machine's minimum, then the client's variables that may be passed on,
-/// then what this machine's owner sets; later values win. `libraries` is the search path for libraries that were sent
-/// along. Also returns the names of the client's variables that were left out.
+/// Builds the environment for a job's tests from three layers, where later ones take precedence:
+/// minimal defaults, the client's forwardable variables, and the variables configured by this
+/// machine's owner. `libraries` is the search path for the libraries that the client sent. Also
+/// returns the names of the client variables that were dropped.
 pub fn guest_environment(
     tmp: &Path,
     libraries: Option<OsString>,
@@ -42,18 +49,18 @@ pub fn guest_environment(
         ("LANG".into(), "en_US.UTF-8".into()),
     ];
     env.extend(libraries.map(|libraries| ("LD_LIBRARY_PATH".into(), libraries)));
-    let mut left_out = Vec::new();
+    let mut dropped = Vec::new();
     for (name, value) in client {
         if is_passed_on(name) && !value.contains('\0') {
             set(&mut env, name.into(), value.into());
         } else {
-            left_out.push(name.clone());
+            dropped.push(name.clone());
         }
     }
     for (name, value) in own {
         set(&mut env, name.clone(), value.clone());
     }
-    (env, left_out)
+    (env, dropped)
 }
 
 fn set(env: &mut Vec<(OsString, OsString)>, name: OsString, value: OsString) {
@@ -77,14 +84,14 @@ mod tests {
             pair("FLOTILLA_RUN", "1.2"),
             pair("A=B", "c"),
         ];
-        let (env, left_out) = guest_environment(
+        let (env, dropped) = guest_environment(
             Path::new("/t"),
             Some("/w/lib".into()),
             &client,
             &[("SLOW".into(), "4".into())],
         );
         assert_eq!(
-            left_out,
+            dropped,
             [
                 "LD_PRELOAD",
                 "PATH",

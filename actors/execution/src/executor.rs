@@ -1,8 +1,9 @@
-//! The messages between a scheduler and an executor. The local pool and a peer use the same ones.
+//! The protocol between the scheduler and its executors. The local pool and peers use the same
+//! messages.
 //!
-//! An executor is registered with the scheduler's `Join`, receives [`Order`]s and answers with
-//! [`ExecutorEvent`]s. Every lease that it was assigned is answered by exactly one [`ExecutorEventKind::Finished`],
-//! unless the executor is lost.
+//! An executor registers through the scheduler's `Join` message, receives [`Order`]s and replies
+//! with [`ExecutorEvent`]s. It answers every assigned lease with exactly one
+//! [`ExecutorEventKind::Finished`], unless the executor is lost.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -16,30 +17,32 @@ use flotilla_messages::{
     TestName, Unrunnable,
 };
 
-/// An executor's number within one run.
+/// Identifies an executor within a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExecutorId(pub u32);
 
 /// Permission to run one test once; answered by exactly one `Finished`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lease {
-    /// The lease's number in the run.
+    /// Identifies the lease within the run.
     pub id: LeaseId,
     /// The test to run.
     pub test: CaseId,
-    /// The number of this attempt at the test, from 1.
+    /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// True if other tests wait for the end of this one: it starts before those that wait at the executor.
+    /// Whether other tests are blocked on this one. If so, it starts ahead of the leases already
+    /// queued at the executor.
     pub urgent: bool,
-    /// True if a serial test runs again with nothing beside it: it then gets no network namespace of its own.
+    /// Whether this is a serial test being retried with nothing else running. If so, it runs
+    /// without a private network namespace.
     pub alone: bool,
 }
 
 impl Lease {
-    /// Makes the case of the lease, for a process other than this one. Reads files.
+    /// Builds the lease's test case so that it can be sent to another process. Reads files.
     ///
     /// # Errors
-    /// The test cannot run, or making its case has panicked.
+    /// Fails if the test is unrunnable or if building its case panics.
     pub fn make_case(&self, cases: &dyn Cases) -> Result<Box<TestCase>, Box<Failed>> {
         match catch_unwind(AssertUnwindSafe(|| cases.case(self.test))) {
             Ok(Ok(case)) => Ok(Box::new(TestCase {
@@ -59,16 +62,16 @@ impl Lease {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub enum Order {
-    /// Run these leases, in this order. The total never exceeds the executor's credit. The executor of a run knows the
-    /// source of the run's cases.
+    /// Run these leases in order. Outstanding leases never exceed the executor's credit. The
+    /// executor already has the [`Cases`] from which to build the tests.
     Assign(Vec<Lease>),
-    /// Do not start these leases, and end those that are running. They are answered with [`LeaseResult::Withdrawn`], or
-    /// with their result if that came first.
+    /// Cancel these leases, stopping any that are running. Each is answered with
+    /// [`LeaseResult::Withdrawn`], or with its result if it finished first.
     Withdraw(Vec<LeaseId>),
-    /// Withdraws all leases, including any that still arrive. Also sent to a peer that is given up during a run, whose
-    /// later messages are ignored.
+    /// Withdraw all leases, including any still in flight. Also sent to a peer that is abandoned
+    /// mid-run; its later messages are ignored.
     Stop {
-        /// Send SIGKILL at once, instead of SIGTERM and a grace period first.
+        /// Send SIGKILL immediately instead of SIGTERM followed by a grace period.
         kill: bool,
     },
 }
@@ -77,7 +80,7 @@ pub enum Order {
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub struct ExecutorEvent {
-    /// The executor that sends it.
+    /// The sender.
     pub executor: ExecutorId,
     /// What happened.
     pub kind: ExecutorEventKind,
@@ -86,53 +89,57 @@ pub struct ExecutorEvent {
 /// What happened at an executor.
 #[derive(Debug)]
 pub enum ExecutorEventKind {
-    /// From now on this many leases may be assigned at a time. Leases beyond that are withdrawn unless already begun.
+    /// Sets how many leases may be outstanding at a time. Excess leases are withdrawn unless they
+    /// have already started.
     Ready {
-        /// The number of slots plus the queue ahead of them.
+        /// The number of slots plus the length of the queue that feeds them.
         credit: usize,
     },
-    /// The executor gives each serial test a network namespace of its own, so that it can run many at a time.
+    /// The executor gives each serial test a private network namespace, so it can run serial tests
+    /// concurrently.
     IsolatesSerial,
     /// A test's process is about to be started.
     Started {
-        /// The lease that it runs under.
+        /// The lease that the test runs under.
         lease: LeaseId,
-        /// The test's names.
+        /// The test's name.
         name: TestName,
-        /// The test's deadline.
+        /// The test's timeout.
         timeout: Duration,
     },
-    /// How long a lease waited at a peer, from its arrival there to the start of its process, as reported by the peer.
-    /// Comes before [`ExecutorEventKind::Finished`], if at all; for other executors the scheduler measures it itself.
+    /// How long a lease was queued at a peer, from its arrival until its process started, as
+    /// reported by the peer. If sent, it precedes [`ExecutorEventKind::Finished`]. For other
+    /// executors, the scheduler measures this itself.
     Queued {
-        /// The lease's number in the run.
+        /// The lease that was queued.
         lease: LeaseId,
-        /// The time that the lease waited.
+        /// The time spent in the queue.
         queued: Duration,
     },
-    /// A test that passed on this machine has run on the baseline too. Comes before that test's
+    /// A test that passed on this machine was also run on the baseline. Precedes that test's
     /// [`ExecutorEventKind::Finished`].
     BaselineTried(BaselineCheck),
     /// A lease has ended.
     Finished {
-        /// The lease's number in the run.
+        /// The lease that finished.
         lease: LeaseId,
         /// How the lease ended.
         ending: LeaseResult,
     },
-    /// The executor has been silent for some seconds and may recover. Until then it gets no leases, and other executors
-    /// may run those that it has.
+    /// The executor has been unresponsive for several seconds but may recover. Until it does, it
+    /// receives no new leases, and other executors may run its outstanding ones.
     Suspected,
-    /// The executor is no longer silent.
+    /// The executor is responsive again.
     Recovered,
-    /// As `Lost`, for a peer that has left in order after its last test.
+    /// Like `Lost`, but for a peer that left cleanly after its last test.
     Drained,
-    /// The executor is lost, with all leases that it has not answered. Its tests are not the cause.
+    /// The executor is lost, along with all its unanswered leases. None of its tests caused the
+    /// loss.
     Lost {
         /// The reason, for display.
         reason: String,
     },
-    /// As `Lost`, but a test that was running may be the cause.
+    /// Like `Lost`, but a running test may be the cause.
     Died {
         /// What died.
         death: Death,
@@ -142,7 +149,7 @@ pub enum ExecutorEventKind {
 }
 
 impl ExecutorEventKind {
-    /// Returns the last event of an executor.
+    /// Returns an executor's final event: `Died` if `death` is set, otherwise `Lost`.
     pub fn end(death: Option<Death>, reason: String) -> Self {
         match death {
             Some(death) => Self::Died { death, reason },
@@ -151,40 +158,42 @@ impl ExecutorEventKind {
     }
 }
 
-/// How the baseline did on a test that passes with the run's engine.
+/// The baseline's result for a test that passes on the engine under test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BaselineCheck {
-    /// The test passes there too.
+    /// The test also passes on the baseline.
     Passed,
-    /// The test does not pass there. The text names the test and the reason, for display.
+    /// The test does not pass on the baseline. Holds the test's name and the reason, for display.
     Failed(String),
 }
 
-/// What died while tests ran.
+/// What died while tests were running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Death {
     /// The job process: it was killed, or its tests exceeded a limit.
     JobProcess,
-    /// The peer's daemon, as far as is known: its connection was closed without Bye.
+    /// Presumably the peer's daemon: its connection closed without a Bye message.
     Daemon,
 }
 
 /// How a lease ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaseResult {
-    /// The process ran to its end and was judged.
+    /// The process ran to completion and was judged.
     Judged(Box<Judged>),
     /// There is no output to judge; this failure is the test's verdict.
     Failed(Box<Failed>),
     /// No verdict: the lease was withdrawn, or the run is being stopped.
     Withdrawn,
-    /// No verdict: this machine cannot run the test for reasons of its own (full disk, no memory, a program in another
-    /// format). Another executor should try; one that answers so repeatedly gets no more leases.
+    /// No verdict: a problem with this machine (a full disk, no memory, an incompatible executable)
+    /// prevents the test from running. Another executor should try it. An executor that reports
+    /// this repeatedly receives no more leases.
     ExecutorError {
         /// The reason, for display.
         reason: String,
     },
-    /// No verdict: the test needs a file that peers cannot have. That says nothing about the executor.
+    /// No verdict: the test needs a file that cannot be sent to peers. This is not held against the
+    /// executor.
     Unsent {
         /// The reason, for display.
         reason: String,
@@ -192,36 +201,40 @@ pub enum LeaseResult {
 }
 
 impl LeaseResult {
-    /// Returns the result of a test that ran. `unreadable` is why its expected file could not be read, if so. That is a
-    /// failure whatever is expected of the test, unless the run shows something that matters more, such as a crash.
+    /// Returns the result of a test that ran. `unreadable` is the error from reading its expected
+    /// file, if any. That error fails the test regardless of its expectation, unless the run shows
+    /// something more serious, such as a crash.
     pub fn from_run(case: TestCase, mut run: JudgedRun, unreadable: Option<String>) -> Self {
         if let Some(reason) = unreadable
             && matches!(run.judgement.outcome, Outcome::Pass | Outcome::Fail)
         {
-            // An abort counts as a plain failure, and so does the crash of a shell's child. Their output has the stack.
+            // An abort is judged as a plain failure, and so is a crash in a shell's child. Only
+            // exit codes below 128 become `Failed`, so that both keep their output, which contains
+            // the stack trace.
             if let Exit::Code(code @ 0..128) = run.output.exit {
                 let ended = if code == 0 {
                     String::new()
                 } else {
-                    format!("; the test ended with exit code {code}")
+                    format!("; the test exited with code {code}")
                 };
-                // A sanitizer exits with 1 by default, and its report is on standard error.
-                let said = untrusted_lines(run.output.stderr.text().trim(), LONG);
-                let said = if code == 0 || said.is_empty() {
+                // A sanitizer exits with code 1 by default and reports on standard error, so quote
+                // that stream.
+                let stderr = untrusted_lines(run.output.stderr.text().trim(), LONG);
+                let stderr = if code == 0 || stderr.is_empty() {
                     String::new()
                 } else {
-                    format!(":\n{said}")
+                    format!(":\n{stderr}")
                 };
-                return Self::Failed(Box::new(Failed::new(case, reason + &ended + &said)));
+                return Self::Failed(Box::new(Failed::new(case, reason + &ended + &stderr)));
             }
             run.judgement.outcome = Outcome::Fail;
-            run.judgement.why = Some(format!("ended with {}; {reason}", run.output.exit));
+            run.judgement.why = Some(format!("{}; {reason}", run.output.exit.description()));
             run.difference = None;
         }
         Self::Judged(Box::new(Judged::new(case, run)))
     }
 
-    /// Joins a result from another process with its case.
+    /// Combines a result received from another process with its case.
     pub fn from_ending(case: TestCase, ending: RemoteEnding) -> Self {
         match ending {
             RemoteEnding::Judged(run) => Self::Judged(Box::new(Judged::new(case, run))),
@@ -234,10 +247,10 @@ impl LeaseResult {
         }
     }
 
-    /// Returns the result for a process that has the case already. The output of a test that ended as expected is left
-    /// out, unless `keep_output` is set.
+    /// Converts the result for sending to a process that already has the case. The output of a test
+    /// with an expected result is dropped unless `keep_output` is set.
     pub fn into_ending(self, keep_output: bool) -> RemoteEnding {
-        let is_tolerated = matches!(&self, Self::Judged(it) if it.case.tolerates_outcome(it.run.judgement.outcome));
+        let is_tolerated = matches!(&self, Self::Judged(judged) if judged.case.tolerates_outcome(judged.run.judgement.outcome));
         let is_dropped = !keep_output && self.as_expected() == Some(true) && !is_tolerated;
         match self {
             Self::Judged(judged) => {
@@ -259,7 +272,7 @@ impl LeaseResult {
         }
     }
 
-    /// Returns the case of a result with a verdict, if one could be made.
+    /// Returns the test case, if the result has a verdict and the case could be built.
     pub fn case(&self) -> Option<&TestCase> {
         match self {
             Self::Judged(judged) => Some(&judged.case),
@@ -268,7 +281,7 @@ impl LeaseResult {
         }
     }
 
-    /// Returns the changed files that the verdict rests on, if there are any.
+    /// Returns the verdict's input files that changed during the run, if any.
     pub fn changed(&self) -> Option<&ChangedInputs> {
         let changed = match self {
             Self::Judged(judged) => &judged.changed,
@@ -278,7 +291,7 @@ impl LeaseResult {
         (!changed.is_empty()).then_some(changed)
     }
 
-    /// Sets the changed files that the verdict rests on. Does nothing if there is no verdict.
+    /// Records which of the verdict's input files changed. Does nothing if there is no verdict.
     pub fn set_changed(&mut self, changed: ChangedInputs) {
         match self {
             Self::Judged(judged) => judged.changed = changed,
@@ -287,7 +300,7 @@ impl LeaseResult {
         }
     }
 
-    /// Whether the verdict is as the status files expect; `None` if there is no verdict.
+    /// Whether the verdict matches the status files' expectation, or `None` if there is no verdict.
     pub fn as_expected(&self) -> Option<bool> {
         match self {
             Self::Judged(judged) => {
@@ -304,32 +317,33 @@ impl LeaseResult {
 pub struct Judged {
     /// The case that ran.
     pub case: TestCase,
-    /// What the process did and the verdict on it: all that a peer sends about the test.
+    /// The process's output and its verdict. This is all that a peer sends about the test.
     pub run: JudgedRun,
-    /// The test's files that changed under the run.
+    /// The test's input files that changed during the run.
     pub changed: ChangedInputs,
 }
 
-/// A test without output to judge: it cannot be run, its expected file is missing, its program does not start, or
-/// something in Flotilla broke. Never expected, regardless of the status files.
+/// A test with no output to judge: it is unrunnable, its expected file is missing, its program
+/// failed to start, or Flotilla hit an internal error. Always unexpected, regardless of the status
+/// files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failed {
-    /// The test's names, for display.
+    /// The test's name, for display.
     pub name: TestName,
-    /// The stable identity, as [`TestCase::id`].
+    /// The stable ID; see [`TestCase::id`].
     pub id: String,
-    /// The case, if one could be made.
+    /// The case, if it could be built.
     pub case: Option<TestCase>,
     /// FAIL or CRASH.
     pub outcome: Outcome,
     /// Why there is no output to judge.
     pub reason: String,
-    /// The test's files that changed under the run.
+    /// The test's input files that changed during the run.
     pub changed: ChangedInputs,
 }
 
 impl Judged {
-    /// Joins a case with its run.
+    /// Combines a case with its run.
     pub fn new(case: TestCase, run: JudgedRun) -> Self {
         Self {
             case,
@@ -338,7 +352,7 @@ impl Judged {
         }
     }
 
-    /// Makes the outcome an expected one, because the test fails in the same way on the baseline.
+    /// Marks the outcome as expected, because the test fails in the same way on the baseline.
     pub fn tolerate(&mut self) {
         let expectation = &mut self.case.expectation;
         expectation.outcomes.push(self.run.judgement.outcome);
@@ -387,7 +401,7 @@ impl Failed {
         }
     }
 
-    /// Creates the failure of a test if only its number is known.
+    /// Creates the failure of a test for which only the ID is known.
     pub fn nameless(test: CaseId, reason: String) -> Self {
         let name = TestName {
             suite: "unknown".into(),

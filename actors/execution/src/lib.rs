@@ -1,14 +1,15 @@
-//! Runs leased tests on this machine: a lease goes in, and a judged result comes out.
+//! Runs tests on this machine: takes leases from a scheduler and returns judged results.
 //!
-//! [`executor`] has the messages between a scheduler and any executor. The [`pool`] is the executor of
-//! this machine. To follow a test, start at [`LocalPool`](pool::LocalPool), which queues an
-//! [`Order`](executor::Order)'s leases, go on to the [`ProcessRunner`](pool::ProcessRunner) that takes
-//! one, and then to `pool/attempt/mod.rs`, which starts the process through [`flotilla_os::process`].
-//! [`listing`] runs the commands that list tests in the same guarded way, before a run begins.
+//! [`executor`] defines the protocol between the scheduler and any executor, and [`pool`]
+//! implements the local executor. To trace a test through the code, start at
+//! [`LocalPool`](pool::LocalPool), which enqueues the leases of an [`Order`](executor::Order). A
+//! [`ProcessRunner`](pool::ProcessRunner) dequeues each lease, and `pool/attempt/mod.rs` spawns its
+//! process through [`flotilla_os::process`]. Before a run starts, [`listing`] runs test-listing
+//! commands with the same safeguards.
 //!
-//! Each `ProcessRunner` has a thread of a `SyncArbiter`, which does nothing else while a test's process
-//! runs. Each lease is answered exactly once, and a test's processes, grandchildren included, end no
-//! later than the run.
+//! Each `ProcessRunner` has a dedicated `SyncArbiter` thread, which blocks while the test's process
+//! runs. Every lease is answered exactly once, and none of a test's processes, including
+//! grandchildren, outlives the run.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

@@ -17,22 +17,22 @@ use flotilla_os::terminal::TypedKeys;
 
 use super::executor::LeaseId;
 
-/// The time before the limit at which a command gets SIGTERM. It gets SIGKILL after three quarters of this time, so
-/// that there is a result within the limit.
+/// How long before its timeout a command receives SIGTERM. SIGKILL follows after three quarters of
+/// this period, so that the result is available within the timeout.
 const TERM_BEFORE: Duration = Duration::from_secs(2);
 /// Maximum time for the reaper to start.
 const REAPER_START: Duration = Duration::from_secs(2);
 
-/// Runs the commands that list tests like tests: each has a time limit, and none of its processes outlives it, even if
-/// this process is killed.
+/// Runs test-listing commands with the same safeguards as tests: each has a timeout, and none of
+/// its processes outlives it, even if this process is killed.
 pub struct ListProcesses {
     launcher: Launcher,
     reaper: Vec<OsString>,
 }
 
 impl ListProcesses {
-    /// Creates a runner of commands. The words of `reaper`, followed by an id, must start a process that calls
-    /// [`reaper::main`](flotilla_os::process::reaper::main()).
+    /// Creates the runner. The command line `reaper`, with a run ID appended, must start a process
+    /// that calls [`reaper::main`](flotilla_os::process::reaper::main()).
     pub fn new(launcher: Launcher, reaper: Vec<OsString>) -> Self {
         Self { launcher, reaper }
     }
@@ -48,7 +48,7 @@ impl ListProcesses {
         let marker = run.value(LeaseId(0));
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
         let (mut worker, switch) = new_worker()?;
-        // A list that is cut off is useless.
+        // A truncated list is useless, so kill the command once it exceeds the output cap.
         let end = |_: &[u8]| switch.stop(StopStage::Kill);
         let mut long_out = end;
         let mut long_err = end;
@@ -91,17 +91,18 @@ impl ListProcesses {
             outputs.push(worker.run_warm(&mut engine, &file?, limits, long, &switch)?);
         }
         let end = worker.retire(engine, limits, &switch);
-        outputs.push(end.ok_or("does not end with its input")?);
+        outputs.push(end.ok_or("did not exit when its input was closed")?);
         Ok(outputs)
     }
 
-    /// Calls `work`, whose processes must have the marker of the run that it gets, and ends what they leave behind.
+    /// Calls `work` with a new run ID, then kills any leftover processes. `work` must give its
+    /// processes that run's marker.
     fn guarded<T: Send>(
         &self,
         work: impl FnOnce(&RunId) -> Result<T, StartError> + Send,
     ) -> Result<T, StartError> {
-        // `Orphans` treats every child of the main thread as an orphan. If a command were started there, another one
-        // that ends at the same time would reap or kill it.
+        // `Orphans` treats every child of the main thread as an orphan. If a command were spawned
+        // there, another command that finishes at the same time would reap or kill it.
         thread::scope(|scope| {
             let thread = thread::Builder::new().name("list".into());
             let listing = thread.spawn_scoped(scope, || self.with_reaper(work))?;
@@ -114,9 +115,10 @@ impl ListProcesses {
         work: impl FnOnce(&RunId) -> Result<T, StartError>,
     ) -> Result<T, StartError> {
         flotilla_os::process::keep_child_status()
-            .map_err(|error| format!("cannot learn how processes end: {error}"))?;
+            .map_err(|error| format!("cannot monitor child processes: {error}"))?;
         let run = RunId::random();
-        // Adopt before spawning the reaper: children that exist already do not belong to the command.
+        // Adopt orphans before spawning the reaper, so that any children that already exist are not
+        // attributed to the command.
         let mut orphans = Orphans::adopt(&run)
             .inspect_err(|error| log::debug!("cannot adopt orphans: {error}"))
             .ok();
@@ -132,7 +134,7 @@ impl ListProcesses {
             orphans.spare(guard);
         }
         let output = work(&run);
-        // A guard that is only dropped makes the reaper look for what is left.
+        // Dropping the guard without dismissing it makes the reaper scan for leftover processes.
         if orphans.is_some_and(|orphans| orphans.end_all())
             && let Some(guard) = reaper.take()
         {

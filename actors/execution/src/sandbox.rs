@@ -1,4 +1,5 @@
-//! What a run needs of a pool that is confined to another process. The sandbox crate implements this for Linux.
+//! The interface to a pool that runs in a separate, sandboxed process. The sandbox crate implements
+//! it for Linux.
 
 use std::fmt::Debug;
 use std::io;
@@ -11,13 +12,13 @@ use flotilla_messages::{CaseId, Cases};
 use crate::executor::{ExecutorEvent, ExecutorId, Order};
 use crate::pool::Setup;
 
-/// The answer of a sandbox, which takes a round trip to its process.
+/// A reply from the sandbox, which requires a round trip to its process.
 pub type Answer<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// A way to confine the tests of this machine.
 pub trait Sandbox: Debug {
-    /// Starts an executor that runs tests as a [`LocalPool`](crate::pool::LocalPool) with these arguments would. Must be
-    /// called in an actix `System`.
+    /// Starts an executor that behaves like a [`LocalPool`](crate::pool::LocalPool) created with
+    /// these arguments. Must be called in an actix `System`.
     ///
     /// # Errors
     /// A process, a thread or the temporary directory cannot be created.
@@ -33,15 +34,15 @@ pub trait Sandbox: Debug {
 
 /// The counterpart of a pool's [`Control`](crate::pool::Control) for a running sandbox.
 pub trait SandboxControl {
-    /// Returns the last part of what each running test has printed.
+    /// Returns the tail of each running test's output.
     fn outputs(&self) -> Answer<'_, Vec<(CaseId, Vec<u8>)>>;
 
-    /// Stops all running tests and their clocks until [`resume`](Self::resume).
+    /// Suspends all running tests and their timeouts until [`resume`](Self::resume).
     fn pause(&self) -> Answer<'_, ()>;
 
-    /// Ends a pause.
+    /// Resumes the suspended tests.
     fn resume(&self);
 
-    /// Kills every process in the sandbox, and waits for their end.
+    /// Kills every process in the sandbox, and waits for them to exit.
     fn end(&self) -> Answer<'_, ()>;
 }

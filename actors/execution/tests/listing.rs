@@ -1,4 +1,5 @@
-//! Runs commands that list tests. They are in a process of their own, because it becomes the parent of all orphans.
+//! Runs commands that list tests. They are in a process of their own, because it becomes the parent
+//! of all orphans.
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 

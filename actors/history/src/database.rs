@@ -1,4 +1,5 @@
-//! SQLite files: created if missing, left alone if they belong to another program, renamed if damaged or outdated.
+//! Opens SQLite files safely: creates a missing file, leaves another program's file untouched, and
+//! moves a damaged or outdated one aside.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,7 +12,7 @@ use flotilla_os::files::{
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior};
 
-/// The format of a kind of file.
+/// The format of one kind of database file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Schema {
     /// Distinguishes our files from those of other programs (PRAGMA application_id).
@@ -20,20 +21,21 @@ pub(super) struct Schema {
     pub version: i32,
     /// The statements that create the tables.
     pub create: &'static str,
-    /// The `application` of this kind of file before the first release. The versions were counted from 1 then as well,
-    /// so only this number tells such a file from a current one.
+    /// The `application` ID used before the first release. Prerelease formats were also numbered
+    /// from 1, so only this ID distinguishes a prerelease file from a current one.
     pub prerelease_application: Option<i32>,
 }
 
-/// The maximum time to wait for a lock of another process.
+/// How long to wait for another process to release a lock.
 #[cfg(not(test))]
-const PATIENCE: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 #[cfg(test)]
-const PATIENCE: Duration = Duration::from_millis(100);
-/// The maximum number of damaged or outdated files to keep beside a good one.
-const MAX_SET_ASIDE: u32 = 9;
+const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
+/// The maximum number of damaged or outdated files kept next to the current one.
+const MAX_MOVED_ASIDE: u32 = 9;
 
-/// Why a database cannot be used now. The message reads well after "the history is not kept: ".
+/// Why a database cannot be used right now. The message is worded to follow "the history is not
+/// used: ".
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseError {
     /// A newer version of this program wrote the file.
@@ -43,7 +45,7 @@ pub enum DatabaseError {
         path: PathBuf,
         /// The version of the file's format.
         found: i32,
-        /// The newest version that this program knows.
+        /// The newest version that this program supports.
         known: i32,
     },
     /// A build from before the first release wrote the file.
@@ -64,26 +66,26 @@ pub enum DatabaseError {
         /// The file.
         path: PathBuf,
     },
-    /// The file system has no locks, without which SQLite cannot keep the file intact.
+    /// The file system does not support locks, which SQLite needs to keep the file intact.
     #[error("the file system of {} has no file locks", path.display())]
     NoLocks {
         /// The file.
         path: PathBuf,
     },
-    /// The file is not a database, or a damaged one.
+    /// The file is corrupt or not a database.
     #[error("{} is damaged: {source}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The error of SQLite.
+        /// The underlying SQLite error.
         source: rusqlite::Error,
     },
-    /// Any other error of SQLite, such as a full disk or a directory that cannot be written.
+    /// Any other SQLite error, such as a full disk or a read-only directory.
     #[error("cannot use {}: {source}", path.display())]
     Sqlite {
         /// The file.
         path: PathBuf,
-        /// The error of SQLite.
+        /// The underlying SQLite error.
         source: rusqlite::Error,
     },
     /// The directory cannot be created or trusted, or the damaged file cannot be renamed.
@@ -91,17 +93,18 @@ pub enum DatabaseError {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
 impl DatabaseError {
-    /// Classifies an error of SQLite for this file.
+    /// Classifies an SQLite error for this file.
     fn from_sqlite(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_owned();
         match &source {
-            // This program never writes a value that does not fit its column.
+            // This program never writes a value that does not fit its column, so the file must be
+            // damaged.
             rusqlite::Error::FromSqlConversionFailure(..)
             | rusqlite::Error::IntegralValueOutOfRange(..)
             | rusqlite::Error::InvalidColumnType(..) => Self::Damaged { path, source },
@@ -109,7 +112,7 @@ impl DatabaseError {
                 ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt => {
                     Self::Damaged { path, source }
                 }
-                // SQLite takes a lock that cannot be had for one that is held.
+                // SQLite reports an unsupported lock as if another process held it.
                 ErrorCode::DatabaseBusy | ErrorCode::SystemIoFailure if lacks_locks(&path) => {
                     Self::NoLocks { path }
                 }
@@ -122,13 +125,13 @@ impl DatabaseError {
         }
     }
 
-    /// True if the file is locked, so that waiting may help.
+    /// Whether the file is locked, in which case waiting may help.
     pub fn is_locked(&self) -> bool {
         matches!(self, Self::Locked { .. })
     }
 
-    /// True if the file is of no use to any process, so that it should be set aside.
-    pub fn is_useless(&self) -> bool {
+    /// Whether the file is damaged or outdated, and should therefore be moved aside.
+    pub fn needs_replacing(&self) -> bool {
         matches!(self, Self::Damaged { .. } | Self::Outdated { .. })
     }
 
@@ -176,8 +179,9 @@ impl Database {
         Ok(database)
     }
 
-    /// Opens the file for reading only, so that no other process has to wait. Neither the file nor its directory need be
-    /// writable. Returns `None` if the file does not exist, or has no tables yet.
+    /// Opens the file read-only, so that no other process is blocked. Neither the file nor its
+    /// directory has to be writable. Returns `None` if the file does not exist or has no tables
+    /// yet.
     pub fn open_read_only(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
         if !path.exists() {
             return Ok(None);
@@ -188,10 +192,10 @@ impl Database {
             Ok((database, header))
         };
         let (database, header) = match open(OpenFlags::empty()) {
-            // SQLite creates a -wal file beside each file that it opens. If that is not allowed and there is none, then no
-            // process is writing, and the file can be read as it is.
+            // SQLite creates a -wal file next to each file that it opens. If that is not permitted
+            // and none exists, no process is writing, so the file can be opened as immutable.
             Err(DatabaseError::Sqlite { source, .. })
-                if is_refused(&source) && !with(path, "-wal").exists() =>
+                if is_permission_error(&source) && !with_suffix(path, "-wal").exists() =>
             {
                 open(OpenFlags::SQLITE_OPEN_URI)?
             }
@@ -204,17 +208,17 @@ impl Database {
         Ok(Some(database))
     }
 
-    /// Opens a connection. With `SQLITE_OPEN_URI` among the flags, the file is opened as one that nothing changes.
+    /// Opens a connection. If `flags` includes `SQLITE_OPEN_URI`, the file is opened as immutable.
     fn connect(path: &Path, flags: OpenFlags) -> Result<Self, DatabaseError> {
         let failed = |source| DatabaseError::from_sqlite(path, source);
-        let (mut name, guard) = guarded(path).map_err(DatabaseError::io(path))?;
+        let (mut name, guard) = checked_path(path).map_err(DatabaseError::io(path))?;
         if flags.contains(OpenFlags::SQLITE_OPEN_URI) {
             name = immutable(&name);
         }
         let flags = flags | guard | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(name, flags).map_err(failed)?;
-        connection.busy_timeout(PATIENCE).map_err(failed)?;
-        treat_as_data(&connection).map_err(failed)?;
+        connection.busy_timeout(LOCK_TIMEOUT).map_err(failed)?;
+        disable_embedded_sql(&connection).map_err(failed)?;
         Ok(Self {
             path: path.to_owned(),
             connection,
@@ -224,10 +228,10 @@ impl Database {
     /// Creates the tables, unless another process has just done so.
     fn create_tables(&mut self, schema: &Schema) -> Result<(), DatabaseError> {
         self.read(|connection| {
-            // A new file has nothing to lose, and the disk may be slow.
+            // Skip fsync: a new file has no data to lose, and the disk may be slow.
             connection.pragma_update(None, "synchronous", "off")?;
             // In WAL mode, readers never wait for writers. The mode is stored in the file.
-            patiently(|| connection.pragma_update(None, "journal_mode", "wal"))
+            retry_while_busy(|| connection.pragma_update(None, "journal_mode", "wal"))
         })?;
         self.write(|transaction| {
             if Header::read(transaction)?.is_empty {
@@ -248,7 +252,7 @@ impl Database {
             .map_err(|source| DatabaseError::from_sqlite(&self.path, source))
     }
 
-    /// Runs statements in one transaction that has the write lock from its start: all of them take effect, or none.
+    /// Runs statements atomically, in a transaction that takes the write lock up front.
     pub fn write<T>(
         &mut self,
         statements: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
@@ -263,8 +267,9 @@ impl Database {
     }
 }
 
-/// Keeps the file from running statements of its own: it may have come with a tree.
-fn treat_as_data(connection: &Connection) -> rusqlite::Result<()> {
+/// Prevents the file from running SQL embedded in its schema. It may have come with a checkout, so
+/// it is untrusted.
+fn disable_embedded_sql(connection: &Connection) -> rusqlite::Result<()> {
     for (setting, is_on) in [
         (DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true),
         (DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false),
@@ -276,15 +281,16 @@ fn treat_as_data(connection: &Connection) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// A power failure may lose the last results, but never the file. Data stays in the -wal file until that reaches 4 MB,
-/// or a checkpoint is asked for: a run that wrote nothing should not wait for the disk.
+/// Configures durability so that a power failure may lose the latest results but never corrupts the
+/// file. Data stays in the -wal file until it reaches 4 MB or a checkpoint is requested, because a
+/// run that wrote nothing should not wait for the disk.
 fn configure_writes(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "synchronous", "normal")?;
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     Ok(())
 }
 
-/// What a file says about its own format.
+/// The format information stored in a file.
 struct Header {
     application: i32,
     version: i32,
@@ -292,7 +298,8 @@ struct Header {
 }
 
 impl Header {
-    /// Reads the header in one transaction: another process may be creating the tables.
+    /// Reads the header in a single transaction, because another process may be creating the
+    /// tables.
     fn snapshot(connection: &Connection) -> rusqlite::Result<Self> {
         let transaction = connection.unchecked_transaction()?;
         let header = Self::read(&transaction)?;
@@ -332,15 +339,15 @@ impl Header {
     }
 }
 
-/// Whether SQLite was not allowed to write or to create a file.
-fn is_refused(error: &rusqlite::Error) -> bool {
+/// Whether SQLite was denied permission to write or create a file.
+fn is_permission_error(error: &rusqlite::Error) -> bool {
     matches!(
         error.sqlite_error_code(),
         Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen)
     )
 }
 
-/// Returns the URI by which SQLite reads a file that nothing changes meanwhile.
+/// Returns the URI that makes SQLite open a file as immutable.
 fn immutable(path: &Path) -> PathBuf {
     let mut uri = b"file:".to_vec();
     for &byte in path.as_os_str().as_encoded_bytes() {
@@ -353,14 +360,14 @@ fn immutable(path: &Path) -> PathBuf {
     flotilla_os::os_string(uri).into()
 }
 
-/// Retries an operation while the database is busy. SQLite does not wait by itself where waiting might be in vain, as
-/// when the mode of the journal is changed.
-fn patiently(mut attempt: impl FnMut() -> rusqlite::Result<()>) -> rusqlite::Result<()> {
+/// Retries an operation while the database is busy. SQLite ignores its busy timeout where waiting
+/// might be futile, for example when changing the journal mode.
+fn retry_while_busy(mut attempt: impl FnMut() -> rusqlite::Result<()>) -> rusqlite::Result<()> {
     const ATTEMPTS: u32 = 20;
     for _ in 1..ATTEMPTS {
         match attempt() {
             Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => {
-                std::thread::park_timeout(PATIENCE / ATTEMPTS);
+                std::thread::park_timeout(LOCK_TIMEOUT / ATTEMPTS);
             }
             done => return done,
         }
@@ -368,40 +375,41 @@ fn patiently(mut attempt: impl FnMut() -> rusqlite::Result<()>) -> rusqlite::Res
     attempt()
 }
 
-/// Renames a damaged file to `NAME.damaged-N` and an outdated one to `NAME.old-N`, unless another process has already
-/// replaced it. Returns the new path.
+/// Renames a damaged file to `NAME.damaged-N` and an outdated one to `NAME.old-N`, unless another
+/// process has already replaced it. Returns the new path.
 ///
 /// # Errors
-/// [`DatabaseError`] if the file cannot be renamed. It stays, and cannot be used.
-pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>, DatabaseError> {
-    // Two processes may have found the damage. The second must not rename the file that the first has created since.
-    let guard = with(path, ".lock");
+/// [`DatabaseError`] if the file cannot be renamed. It then stays in place and remains unusable.
+pub(super) fn move_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>, DatabaseError> {
+    // Two processes may both detect the damage. The second must not rename the new file that the
+    // first has created since.
+    let guard = with_suffix(path, ".lock");
     let lock = open_lock_file(&guard).map_err(DatabaseError::io(&guard))?;
-    patient_lock(&lock).map_err(DatabaseError::io(&guard))?;
+    lock_with_timeout(&lock).map_err(DatabaseError::io(&guard))?;
     let suffix = match is_intact(path, schema) {
         Err(DatabaseError::Outdated { .. }) => "old",
         Ok(false) | Err(DatabaseError::Damaged { .. }) => "damaged",
         Ok(true) | Err(_) => return Ok(None),
     };
-    let numbered = |number| with(path, &format!(".{suffix}-{number}"));
-    let free = (1..MAX_SET_ASIDE)
+    let numbered = |number| with_suffix(path, &format!(".{suffix}-{number}"));
+    let free = (1..MAX_MOVED_ASIDE)
         .map(numbered)
         .find(|aside| !aside.exists());
-    let aside = free.unwrap_or_else(|| numbered(MAX_SET_ASIDE));
+    let aside = free.unwrap_or_else(|| numbered(MAX_MOVED_ASIDE));
     fs::rename(path, &aside).map_err(DatabaseError::io(path))?;
-    // These files belong to the renamed one and would damage the next one.
-    let moved = fs::rename(with(path, "-wal"), with(&aside, "-wal"));
-    let removed = fs::remove_file(with(path, "-shm"));
+    // The -wal and -shm files belong to the renamed database and would corrupt its replacement.
+    let moved = fs::rename(with_suffix(path, "-wal"), with_suffix(&aside, "-wal"));
+    let removed = fs::remove_file(with_suffix(path, "-shm"));
     if let Err(error) = moved.and(removed) {
-        log::debug!("{} had no journal to set aside: {error}", path.display());
+        log::debug!("{} had no journal to move aside: {error}", path.display());
     }
     Ok(Some(aside))
 }
 
-/// Whether the file system of a database has no locks. The database itself must not be opened to find out: to close it
-/// would release the locks of this process.
+/// Whether the database's file system lacks lock support. This probes a separate file, because
+/// closing a descriptor for the database itself would release this process's locks on it.
 fn lacks_locks(path: &Path) -> bool {
-    let probe = with(path, ".probe");
+    let probe = with_suffix(path, ".probe");
     let Ok(file) = open_lock_file(&probe) else {
         return false;
     };
@@ -412,19 +420,19 @@ fn lacks_locks(path: &Path) -> bool {
     lacks_them
 }
 
-/// Waits for the lock, but not for ever: its holder only renames a file.
-fn patient_lock(lock: &File) -> io::Result<()> {
+/// Acquires the lock, with a short timeout because its holder only renames a file.
+fn lock_with_timeout(lock: &File) -> io::Result<()> {
     const ATTEMPTS: u32 = 20;
     for _ in 0..ATTEMPTS {
         match lock.try_lock() {
-            Err(fs::TryLockError::WouldBlock) => std::thread::park_timeout(PATIENCE / ATTEMPTS),
+            Err(fs::TryLockError::WouldBlock) => std::thread::park_timeout(LOCK_TIMEOUT / ATTEMPTS),
             done => return done.map_err(io::Error::from),
         }
     }
     Err(io::ErrorKind::TimedOut.into())
 }
 
-/// Whether the file passes SQLite's own check. One that does not exist does.
+/// Whether the file passes SQLite's integrity check. A missing file is treated as intact.
 fn is_intact(path: &Path, schema: &Schema) -> Result<bool, DatabaseError> {
     let Some(database) = Database::open(path, schema)? else {
         return Ok(true);
@@ -435,19 +443,20 @@ fn is_intact(path: &Path, schema: &Schema) -> Result<bool, DatabaseError> {
     Ok(database.read(check).is_ok_and(|result| result == "ok"))
 }
 
-fn with(path: &Path, more: &str) -> PathBuf {
+fn with_suffix(path: &Path, more: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(more);
     path.with_file_name(name)
 }
 
-/// Returns the path and the flags with which SQLite may open a file. A history inside a tree is guarded,
-/// since a checkout or another user may have put links and files there first. Files in the user's own places, such as
-/// the cache directory, are not checked.
+/// Returns the path and flags with which SQLite may safely open a file. A history inside a checkout
+/// is checked first, since the checkout or another user may have planted symlinks or files there.
+/// Files in the user's private directories, such as the cache, are not checked.
 ///
 /// # Errors
-/// The file is in a [`BUILD_HISTORY_DIR`], and that directory or anything in it is a link or another user's.
-fn guarded(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
+/// The file is in a [`BUILD_HISTORY_DIR`], and that directory or anything in it is a symlink or
+/// belongs to another user.
+fn checked_path(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
     let dir = path.parent().filter(|dir| dir.ends_with(BUILD_HISTORY_DIR));
     let Some(dir) = dir else {
         return Ok((path.to_owned(), OpenFlags::empty()));

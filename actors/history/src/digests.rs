@@ -1,4 +1,5 @@
-//! Digests of files, by which the history tells whether a test or the engine has changed between two runs.
+//! File digests, which the history uses to detect whether a test or the engine changed between two
+//! runs.
 
 use std::collections::HashMap;
 use std::fs::{self};
@@ -12,21 +13,22 @@ use flotilla_os::files::{FileStamp, FileSystem};
 use flotilla_os::{ReadRoot, unix_nanos};
 use flotilla_store::digest_of;
 
-/// Maximum number of digests to remember. Tests that share files run one after the other.
-const MAX_REMEMBERED: usize = 4096;
+/// The maximum number of cached digests. A small cache suffices because tests that share files run
+/// consecutively.
+const MAX_CACHED: usize = 4096;
 
-/// Computes the digests of tests. Most tests share files with others, such as a harness.
+/// Computes test digests, caching the files that tests share, such as a harness.
 #[derive(Debug)]
 pub(crate) struct TestDigests {
     root: ReadRoot,
-    /// When the run began, in nanoseconds since 1970.
+    /// When the run started, in nanoseconds since 1970.
     began: i64,
-    /// `None` for a file that was written or removed since then.
+    /// Cached file digests; `None` for a file that was written or removed since the run started.
     files: HashMap<String, Option<Digest>>,
 }
 
 impl TestDigests {
-    /// Creates the digests of the tests of the tree at `root`, for a run that begins now.
+    /// Creates an empty cache for the tree at `root`, for a run that starts now.
     pub fn new(root: ReadRoot) -> Self {
         Self {
             root,
@@ -35,18 +37,18 @@ impl TestDigests {
         }
     }
 
-    /// Forgets all files, which may have changed since they were read.
+    /// Clears the cache, since files may have changed after they were read.
     pub fn forget(&mut self) {
         self.files.clear();
     }
 
-    /// Returns a number that identifies a test's content; 0 if a file was written during the run, since the test may
-    /// have seen other content.
+    /// Returns a hash of a test's content, or 0 if one of its files was written during the run,
+    /// since the test may then have seen different content.
     pub fn digest(&mut self, content: &TestContent) -> u64 {
         let mut hasher = Hasher::new();
         hasher.update(&content.digest.0);
         for file in &content.files {
-            if self.files.len() >= MAX_REMEMBERED {
+            if self.files.len() >= MAX_CACHED {
                 self.files.clear();
             }
             let digest = self
@@ -56,16 +58,17 @@ impl TestDigests {
             let Some(digest) = digest else { return 0 };
             hasher.update(&digest.0);
         }
-        number(&hasher.digest())
+        truncate_digest(&hasher.digest())
     }
 }
 
-/// The files of the engine: programs, and the libraries and snapshots beside them.
+/// The engine's files: its executables, and the libraries and snapshots next to them.
 #[derive(Clone, Debug, Default)]
 pub struct EngineFiles(pub Vec<PathBuf>);
 
 impl EngineFiles {
-    /// Returns a number that changes whenever the path, the size or the time of a file does; 0 if there are no files.
+    /// Returns a hash of the files' paths, sizes and modification times, or 0 if there are no
+    /// files.
     pub fn stamp(&self) -> u64 {
         let mut hasher = Hasher::new();
         for file in &self.0 {
@@ -82,13 +85,13 @@ impl EngineFiles {
         if self.0.is_empty() {
             0
         } else {
-            number(&hasher.digest())
+            truncate_digest(&hasher.digest())
         }
     }
 
-    /// Returns a number that changes whenever the content of a file does, also between runs; `None` if the times of a
-    /// file cannot prove that.
-    pub fn lasting_stamp(&self) -> Option<u64> {
+    /// Returns a hash of metadata that changes whenever a file's content does, even between runs.
+    /// Returns `None` if a file's timestamps cannot guarantee that.
+    pub fn change_stamp(&self) -> Option<u64> {
         let mut hasher = Hasher::new();
         let now = unix_nanos();
         for file in &self.0 {
@@ -99,10 +102,10 @@ impl EngineFiles {
             hasher
                 .update(format!("{} {} {};", stamp.device, stamp.inode, stamp.changed).as_bytes());
         }
-        Some(number(&hasher.digest()))
+        Some(truncate_digest(&hasher.digest()))
     }
 
-    /// Returns a number that identifies the files by their content. Reads them all.
+    /// Returns a hash of the files' content. Reads all of them.
     ///
     /// # Errors
     /// A file cannot be read.
@@ -111,19 +114,19 @@ impl EngineFiles {
         for file in &self.0 {
             hasher.update(&digest_of(flotilla_os::open(file)?)?.0);
         }
-        Ok(number(&hasher.digest()))
+        Ok(truncate_digest(&hasher.digest()))
     }
 }
 
-/// Returns the first 64 bits of a digest, or 1 instead of 0: 0 means that nothing is known.
-fn number(digest: &Digest) -> u64 {
+/// Returns the first 64 bits of a digest, mapping 0 to 1 because 0 means "unknown".
+fn truncate_digest(digest: &Digest) -> u64 {
     let (first, _) = digest.0.split_first_chunk().unwrap_or((&[0; 8], &[]));
     u64::from_be_bytes(*first).max(1)
 }
 
-/// Returns the digest that a file has had since `began`; `None` if it was written or removed later.
+/// Returns a file's digest, or `None` if it was written or removed after `began`.
 fn digest_since(began: i64, root: &ReadRoot, file: &str) -> Option<Digest> {
-    // A test without its file fails. The file's absence is part of its content.
+    // A missing file makes the test fail, so its absence is part of the test's content.
     const ABSENT: Digest = Digest([0; Digest::SIZE]);
     let path = &root.join(file);
     let (digest, dated) = match fs::metadata(path) {

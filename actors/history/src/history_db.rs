@@ -66,19 +66,19 @@ const SCHEMA: Schema = Schema {
     ",
 };
 
-/// Selects the row that [`read_record`] reads, by the ids of its configuration and its test.
+/// Selects the row for [`read_record`] by configuration ID and test key.
 const SELECT_RESULT: &str = "SELECT * FROM results WHERE configuration = ?1 AND test = ?2";
 /// The number of columns of `results`.
 const RESULT_COLUMNS: usize = 20;
 const WRITE_RESULT: &str = "INSERT OR REPLACE INTO results VALUES \
     (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, ?20)";
-/// A condition on rows: they belong to the configuration whose name is the first parameter.
+/// An SQL condition that matches the rows of the configuration named by the first parameter.
 const IN_CONFIGURATION: &str =
     "configuration = (SELECT c.id FROM configurations AS c WHERE c.name = ?1)";
-/// The number of days to keep results after the test's last run: older ones say little about the current test. Only days
-/// with runs count, so a clock that jumps ahead costs one day.
+/// How many days results are kept after a test's last run; older ones reveal little about the
+/// current test. Only days with runs are counted, so a clock that jumps ahead costs just one day.
 const RETENTION_DAYS: i64 = 90;
-/// The minimum time in seconds between two searches for old results: a day.
+/// The minimum interval between prunes, in seconds (one day).
 const PRUNE_INTERVAL: u64 = 24 * 60 * 60;
 
 /// The history of one configuration, open for writing. Times are in seconds since 1970.
@@ -91,13 +91,13 @@ pub(crate) struct HistoryDb {
 }
 
 impl HistoryDb {
-    /// Opens the history in this file; `None` if there is none.
+    /// Opens the history in this file; `None` if the file is missing or empty.
     pub fn open(path: &Path, configuration: &str) -> Result<Option<Self>, DatabaseError> {
         let database = Database::open(path, &SCHEMA)?;
         Ok(database.map(|database| Self::new(database, configuration)))
     }
 
-    /// Opens the history in this file, and creates it if there is none.
+    /// Opens the history in this file, creating the file if necessary.
     pub fn open_or_create(path: &Path, configuration: &str) -> Result<Self, DatabaseError> {
         Ok(Self::new(
             Database::open_or_create(path, &SCHEMA)?,
@@ -113,12 +113,14 @@ impl HistoryDb {
         }
     }
 
-    /// Renames a damaged or outdated history, unless another process has already replaced it. Returns the new path.
-    pub fn set_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
-        database::set_aside(path, &SCHEMA)
+    /// Renames a damaged or outdated history, unless another process has already replaced it.
+    /// Returns the new path.
+    pub fn move_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
+        database::move_aside(path, &SCHEMA)
     }
 
-    /// Sets the engine of new results. Its files are read unless their times prove that they are known.
+    /// Sets the engine that new results are attributed to. Its files are hashed unless their
+    /// timestamps match a known build.
     pub fn set_engine(&mut self, engine: &EngineFiles) -> Result<(), DatabaseError> {
         self.build = self
             .database
@@ -126,8 +128,9 @@ impl HistoryDb {
         Ok(())
     }
 
-    /// Moves what was written from the -wal file into the file itself, so that a copy of that has everything. Waits for
-    /// the disk, but not for other processes: the last of them does it.
+    /// Moves written data from the -wal file into the main file, so that a copy of the main file is
+    /// complete. Waits for the disk, but not for other processes: the last one to finish does the
+    /// checkpoint.
     pub fn checkpoint(self) -> Result<(), DatabaseError> {
         self.database.read(|connection| {
             if connection.total_changes() == 0 {
@@ -138,9 +141,12 @@ impl HistoryDb {
         })
     }
 
-    /// Returns the last result of each test.
-    /// Returns what has been read so far once `go_on` returns false: a history of half a million tests takes a while.
-    pub fn last_results(&self, go_on: &dyn Fn() -> bool) -> Result<LastResults, DatabaseError> {
+    /// Returns the last result of each test. Stops early with partial results once
+    /// `should_continue` returns false, because reading half a million tests takes a while.
+    pub fn last_results(
+        &self,
+        should_continue: &dyn Fn() -> bool,
+    ) -> Result<LastResults, DatabaseError> {
         self.database.read(|connection| {
             let sql = format!(
                 "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change,
@@ -161,7 +167,7 @@ impl HistoryDb {
                 };
                 results.by_key.insert(key.cast_unsigned(), last);
                 results.failed_ids.extend(row.get::<_, Option<String>>(7)?);
-                if results.by_key.len().is_multiple_of(1024) && !go_on() {
+                if results.by_key.len().is_multiple_of(1024) && !should_continue() {
                     break;
                 }
             }
@@ -169,8 +175,8 @@ impl HistoryDb {
         })
     }
 
-    /// Records these verdicts at the time `now`: all of them, or none after an error. Builds on what other processes have
-    /// written meanwhile.
+    /// Atomically records these verdicts at time `now`, on top of whatever other processes have
+    /// written in the meantime.
     pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
         let ordered = by_key(verdicts, |verdict| &verdict.id);
         self.database.write(|transaction| {
@@ -222,7 +228,7 @@ impl HistoryDb {
         })
     }
 
-    /// Records that a run ended too early for these tests at the time `now`: all of them, or none after an error.
+    /// Atomically records that a run stopped at time `now`, before it reached these tests.
     pub fn write_unrun(&mut self, tests: &[UnrunTest], now: u64) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {
             let configuration = configuration_id(transaction, &self.configuration)?;
@@ -238,7 +244,7 @@ impl HistoryDb {
         })
     }
 
-    /// Records that the last results of the tests with these [keys](history_key) are expected now.
+    /// Marks the last results of the tests with these [keys](history_key) as expected.
     pub fn accept(&mut self, keys: &[u64]) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {
             let configuration = configuration_id(transaction, &self.configuration)?;
@@ -252,7 +258,8 @@ impl HistoryDb {
         })
     }
 
-    /// Deletes the results of the tests with these [keys](history_key), and records that they have yet to run.
+    /// Deletes the results of the tests with these [keys](history_key), and marks the tests as not
+    /// yet run.
     pub fn forget(&mut self, keys: &[u64], now: u64) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {
             let configuration = configuration_id(transaction, &self.configuration)?;
@@ -268,14 +275,14 @@ impl HistoryDb {
         })
     }
 
-    /// Deletes tests that have not run on the last ninety days with runs, in all configurations; at most once a day.
-    /// Returns whether it searched for them.
+    /// Deletes tests, in all configurations, that have not run on any of the last 90 days with
+    /// runs. Does so at most once a day, and returns whether a prune was due.
     pub fn prune(&mut self, now: u64) -> Result<bool, DatabaseError> {
         let last = "SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1";
         let last: i64 = self
             .database
             .read(|connection| connection.query_row(last, [], |row| row.get(0)))?;
-        // A clock that was ahead for a while must not postpone this for ever.
+        // A clock that was temporarily ahead must not postpone pruning indefinitely.
         if last > now.saturating_sub(PRUNE_INTERVAL).cast_signed() && last <= now.cast_signed() {
             return Ok(false);
         }
@@ -306,7 +313,7 @@ impl HistoryDb {
 
 #[cfg(test)]
 impl HistoryDb {
-    /// Returns the record of the test with this stable identity.
+    /// Returns the record of the test with this stable ID.
     pub fn record(&self, id: &str) -> Result<Option<Record>, DatabaseError> {
         let sql = format!("SELECT * FROM results WHERE {IN_CONFIGURATION} AND test = ?2");
         let key = history_key(id).cast_signed();
@@ -317,7 +324,7 @@ impl HistoryDb {
         })
     }
 
-    /// Makes SQLite refuse to let the file grow.
+    /// Simulates a full disk by preventing the file from growing.
     pub fn fill_disk(&self) {
         self.database
             .read(|connection| connection.pragma_update(None, "max_page_count", 1))
@@ -325,8 +332,8 @@ impl HistoryDb {
     }
 }
 
-/// Returns rows with the keys of their tests, sorted so that neighbours in the file are written together. Rows of one test
-/// keep their order.
+/// Pairs rows with their test keys, and sorts them so that rows that are adjacent in the file are
+/// written together. Rows for the same test keep their order.
 fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
     let keyed = rows
         .iter()
@@ -336,19 +343,19 @@ fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
     keyed
 }
 
-/// Returns the id of a configuration, which is added if it is missing. The id is not kept between transactions: another
-/// run may delete the configuration if all its tests are old.
+/// Returns a configuration's ID, inserting the configuration if it is missing. The ID is not cached
+/// between transactions, because another run may prune the configuration.
 fn configuration_id(connection: &Connection, name: &str) -> rusqlite::Result<i64> {
     let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
     connection.query_row(sql, [name], |row| row.get(0))
 }
 
-/// Returns the number that identifies an engine's files by their content; 0 if it is unknown.
+/// Returns the content hash of an engine's files, or 0 if it is unknown.
 fn engine_digest(connection: &Connection, engine: &EngineFiles) -> rusqlite::Result<u64> {
     if engine.0.is_empty() {
         return Ok(0);
     }
-    let stamp = engine.lasting_stamp().map(u64::cast_signed);
+    let stamp = engine.change_stamp().map(u64::cast_signed);
     let known = "SELECT digest FROM engines WHERE stamp = ?1";
     let known = connection.query_row(known, [stamp], |row| row.get::<_, i64>(0));
     if let Some(digest) = known.optional()? {
@@ -370,14 +377,14 @@ fn engine_digest(connection: &Connection, engine: &EngineFiles) -> rusqlite::Res
     Ok(digest)
 }
 
-/// A history that is open for reading. No run waits for a reader, and a reader repairs nothing.
+/// A read-only handle to a history. It never blocks a run and never repairs the file.
 #[derive(Debug)]
 pub struct HistoryReader(Database);
 
 /// The record of one test under one configuration.
 #[derive(Clone, Debug, PartialEq)]
-pub struct KeptTest {
-    /// The test's stable identity, [`TestCase::id`](flotilla_messages::TestCase::id).
+pub struct TestHistory {
+    /// The test's stable ID, [`TestCase::id`](flotilla_messages::TestCase::id).
     pub id: String,
     /// The part of the test's printed name that distinguishes its runs, such as `default, strict`.
     pub variation: String,
@@ -386,8 +393,8 @@ pub struct KeptTest {
 }
 
 impl HistoryReader {
-    /// Opens the history in this file; `None` if there is none. An outdated file counts as none: the next run sets it
-    /// aside, and says so.
+    /// Opens the history in this file, or returns `None` if the file is missing or empty. An
+    /// outdated file is treated as missing; the next run moves it aside and prints a notice.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be used.
@@ -419,8 +426,8 @@ impl HistoryReader {
     pub fn tests(
         &self,
         configuration: &str,
-        mut wanted: impl FnMut(&KeptTest) -> bool,
-    ) -> Result<Vec<KeptTest>, DatabaseError> {
+        mut wanted: impl FnMut(&TestHistory) -> bool,
+    ) -> Result<Vec<TestHistory>, DatabaseError> {
         self.0.read(|connection| {
             let mut statement = connection.prepare(&format!(
                 "SELECT results.*, tests.id, tests.variation FROM results JOIN tests ON tests.key = results.test
@@ -429,7 +436,7 @@ impl HistoryReader {
             let mut rows = statement.query([configuration])?;
             let mut tests = Vec::new();
             while let Some(row) = rows.next()? {
-                let test = KeptTest {
+                let test = TestHistory {
                     record: read_record(row)?,
                     id: row.get(RESULT_COLUMNS)?,
                     variation: row.get(RESULT_COLUMNS + 1)?,
@@ -442,8 +449,8 @@ impl HistoryReader {
         })
     }
 
-    /// Returns the stable identities of the tests that a run in this configuration ended too early for, and that have not
-    /// run since.
+    /// Returns the stable IDs of the tests that a run in this configuration stopped before
+    /// reaching, and that have not run since.
     ///
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
@@ -494,7 +501,7 @@ fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
     })
 }
 
-/// An outcome, as it is read from a column.
+/// An outcome parsed from a column.
 struct StoredOutcome(Outcome);
 
 impl FromSql for StoredOutcome {
@@ -509,6 +516,6 @@ impl FromSql for StoredOutcome {
         let outcome = all.into_iter().find(|outcome| outcome.as_str() == text);
         outcome
             .map(Self)
-            .ok_or_else(|| FromSqlError::Other(format!("'{text}' is no outcome").into()))
+            .ok_or_else(|| FromSqlError::Other(format!("'{text}' is not a valid outcome").into()))
     }
 }

@@ -1,4 +1,4 @@
-//! What earlier runs say about the tests of a run, in memory: how long each takes, and how it last ended.
+//! An in-memory view of earlier runs: each test's expected duration and last result.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use flotilla_messages::Outcome;
 
-/// What a tree's history says about one test.
+/// A summary of one test's history.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LastResult {
     /// The mean duration in milliseconds, if a process ever ran.
     pub(crate) millis: Option<f32>,
     /// Whether the test failed or was flaky when it last ran.
     pub has_failed: bool,
-    /// When that was recorded, in seconds since 1970.
+    /// When the last result was recorded, in seconds since the Unix epoch.
     pub time: u64,
     /// The outcome of the last run.
     pub outcome: Option<Outcome>,
@@ -22,49 +22,50 @@ pub struct LastResult {
     pub last_change: u64,
 }
 
-/// What a tree's history says about all tests of a configuration.
+/// The last results of all tests in a configuration.
 #[derive(Debug, Default)]
 pub(crate) struct LastResults {
     /// The results, by history key.
     pub by_key: HashMap<u64, LastResult>,
-    /// The stable identities of the tests that [have failed](LastResult::has_failed).
+    /// The stable IDs of the tests that [have failed](LastResult::has_failed).
     pub failed_ids: Vec<String>,
 }
 
-/// The known results of a run's tests, which arrive while it runs. Clones share their content.
+/// The earlier results of a run's tests, loaded in the background during the run. Clones share the
+/// same data.
 #[derive(Clone, Debug, Default)]
 pub struct KnownResults(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
     results: OnceLock<LastResults>,
-    /// True once the results were read, or reading them failed.
+    /// Whether loading has finished or failed.
     read: Mutex<bool>,
     was_read: Condvar,
-    /// True once nobody needs the durations any more.
+    /// Whether loading was cancelled because the results are no longer needed.
     stopped: AtomicBool,
 }
 
 impl KnownResults {
     /// Sets the results of earlier runs; an empty table if they cannot be read.
     pub(super) fn set(&self, results: LastResults) {
-        // Called once per run.
+        // This is called once per run, so the cell is still empty.
         let _ = self.0.results.set(results);
         *flotilla_os::lock(&self.0.read) = true;
         self.0.was_read.notify_all();
     }
 
-    /// Waits at most `patience` until the results are read. Returns whether they are.
-    pub fn wait(&self, patience: Duration) -> bool {
+    /// Waits up to `timeout` for the results to load. Returns whether they have.
+    pub fn wait(&self, timeout: Duration) -> bool {
         let read = flotilla_os::lock(&self.0.read);
         let waited = self
             .0
             .was_read
-            .wait_timeout_while(read, patience, |read| !*read);
+            .wait_timeout_while(read, timeout, |read| !*read);
         *waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// Stops the reading of durations: nobody needs what is not read yet.
+    /// Cancels loading, because the remaining results are no longer needed.
     pub(super) fn stop_reading(&self) {
         self.0.stopped.store(true, Ordering::Relaxed);
     }
@@ -73,23 +74,25 @@ impl KnownResults {
         self.0.stopped.load(Ordering::Relaxed)
     }
 
-    /// Returns true if no results are known so far.
+    /// Whether no results are known so far.
     pub fn is_empty(&self) -> bool {
         self.0.results.get().is_none_or(|all| all.by_key.is_empty())
     }
 
-    /// Returns the expected duration of the test with this [`history_key`](flotilla_messages::Entry::history_key), if it is known yet.
+    /// Returns the expected duration of the test with this
+    /// [`history_key`](flotilla_messages::Entry::history_key), if it is known yet.
     pub fn expected(&self, history_key: u64) -> Option<Duration> {
         let millis = self.last(history_key)?.millis?;
         Duration::try_from_secs_f64(f64::from(millis) / 1000.0).ok()
     }
 
-    /// Returns the last result in this tree of the test with this key, if it is known yet.
+    /// Returns this tree's last result for the test with this key, if it has been loaded.
     pub fn last(&self, history_key: u64) -> Option<LastResult> {
         self.0.results.get()?.by_key.get(&history_key).copied()
     }
 
-    /// Returns the stable identities of the tests that failed or were flaky when they last ran, if they are known yet.
+    /// Returns the stable IDs of the tests that failed or were flaky when they last ran. Empty
+    /// until the results have loaded.
     pub fn failed_ids(&self) -> &[String] {
         self.0.results.get().map_or(&[], |all| &all.failed_ids)
     }

@@ -1,8 +1,9 @@
-//! The history of earlier runs: the durations and outcomes of tests, in an SQLite file.
+//! Stores test durations and outcomes from earlier runs in an SQLite file.
 //!
-//! A run starts a [`HistoryWriter`]. Its thread reads the build's file into [`KnownResults`], by which the
-//! scheduler starts long tests first. The run's [`Recorder`] hands verdicts to the same thread, which folds each into the
-//! test's [`Record`]. Commands such as `runner history` read these records through a [`HistoryReader`].
+//! Each run starts a [`HistoryWriter`], whose thread loads the build's history into
+//! [`KnownResults`] so that the scheduler can start long tests first. The run's [`Recorder`] sends
+//! verdicts to the same thread, which merges each one into the test's [`Record`]. Commands such as
+//! `runner history` read these records through a [`HistoryReader`].
 //!
 //! ```text
 //!   lister ──waits briefly──▶ KnownResults ◀──results── history thread ◀──▶ HistoryDb
@@ -10,8 +11,8 @@
 //!   aggregator ──▶ Recorder ─────────────batches──────────────┘
 //! ```
 //!
-//! The history never makes a run fail. What cannot be read is unknown, what cannot be written is lost, and one line
-//! reports it.
+//! The history is best-effort and never fails a run. Unreadable data is treated as unknown,
+//! unwritable data is dropped, and a one-line notice reports the problem.
 
 mod database;
 mod digests;
@@ -24,7 +25,7 @@ mod writer;
 
 pub use database::DatabaseError;
 pub use digests::EngineFiles;
-pub use history_db::{HistoryReader, KeptTest};
+pub use history_db::{HistoryReader, TestHistory};
 pub use known::{KnownResults, LastResult};
 pub use record::{Mean, Record, UnrunTest};
 pub use writer::{HistoryWriter, Recorder};

@@ -1,16 +1,16 @@
-//! The record of a test under one configuration, and how a run changes it.
+//! A test's record in one configuration, and how each run updates it.
 
 use std::time::Duration;
 
 use flotilla_messages::{Comparison, Outcome, TestReport, Verdict};
 
-/// The maximum duration that is believed: peers report how long tests took there.
+/// The cap on recorded durations, since those reported by peers are untrusted.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A verdict to record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NewVerdict {
-    /// The test's stable identity, [`TestCase::id`](flotilla_messages::TestCase::id).
+    /// The test's stable ID, [`TestCase::id`](flotilla_messages::TestCase::id).
     pub id: String,
     /// The part of the test's printed name that distinguishes its runs, such as `default, strict`.
     pub variation: String,
@@ -18,14 +18,14 @@ pub(crate) struct NewVerdict {
     pub result: Verdict,
     /// How long the test's process ran, in milliseconds; `None` if no process ran.
     pub millis: Option<u32>,
-    /// True if the test had failed before in the same run.
+    /// Whether the test failed earlier in the same run.
     pub flaky: bool,
     /// Identifies the test's content, as `TestDigests` computes it; 0 if unknown.
     pub content: u64,
 }
 
 impl NewVerdict {
-    /// Takes the verdict from a test's report. The content is not known yet.
+    /// Extracts the verdict from a test's report. `content` is filled in later.
     pub(crate) fn from_report(report: &TestReport, variation: String) -> Self {
         let millis = report
             .output
@@ -34,7 +34,7 @@ impl NewVerdict {
         let flaky = report.flaky() && report.attempts().all(|attempt| attempt.changed.is_empty());
         let id = report.id.clone();
         let mut result = report.verdict();
-        // The baseline excuses a failure only in this run. For the next one, the test has failed.
+        // A failure is tolerated for this run only. The next run must see the test as failed.
         result.as_expected &= report.comparison() != Some(Comparison::Tolerated);
         Self {
             id,
@@ -47,10 +47,10 @@ impl NewVerdict {
     }
 }
 
-/// A test that a run ended too early for.
+/// A test that did not run because the run stopped early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnrunTest {
-    /// The test's stable identity, [`TestCase::id`](flotilla_messages::TestCase::id).
+    /// The test's stable ID, [`TestCase::id`](flotilla_messages::TestCase::id).
     pub id: String,
     /// The part of the test's printed name that distinguishes its runs.
     pub variation: String,
@@ -75,31 +75,31 @@ pub struct Record {
     pub last_run: u64,
     /// The time of the last change of the outcome; 0 if it has never changed.
     pub last_change: u64,
-    /// The outcome before that change; `None` if there was none.
+    /// The outcome before the last change; `None` if it has never changed.
     pub changed_from: Option<Outcome>,
     /// The number of runs in which the test failed and then passed.
     pub flaky: u32,
-    /// The time of the last such run; 0 if there was none.
+    /// The time of the last flaky run; 0 if the test has never been flaky.
     pub last_flaky: u64,
-    /// True if the test failed and then passed in the last run.
+    /// Whether the test failed and then passed in the last run.
     pub flaky_last: bool,
     /// Identifies the engine's files by their content, as of the last run; 0 if unknown.
     pub build: u64,
-    /// The number of times that the outcome changed from one run to the next although neither the engine nor the test's
-    /// content did.
+    /// The number of times that the outcome changed between consecutive runs with the same engine
+    /// and test content.
     pub unexplained: u32,
     /// Identifies the test's content, as of the last run; 0 if unknown.
     pub content: u64,
 }
 
 impl Record {
-    /// True if the test is flaky: it failed and then passed within one run, or its outcome changed between two runs with
-    /// the same engine, command, expectation and files.
+    /// Whether the test is flaky: it failed and then passed within one run, or its outcome changed
+    /// between two runs with the same engine, command, expectation and files.
     pub fn is_flaky(&self) -> bool {
         self.flaky > 0 || self.unexplained > 0
     }
 
-    /// Returns the last time when the test proved to be flaky, if it is flaky.
+    /// Returns when the test last showed flaky behaviour. Only meaningful if it is flaky.
     pub fn last_flaky_at(&self) -> u64 {
         if self.unexplained > 0 {
             self.last_flaky.max(self.last_change)
@@ -108,12 +108,14 @@ impl Record {
         }
     }
 
-    /// True if the test runs again when only failed tests do: it failed in the last run, or was flaky there.
+    /// Whether the test failed or was flaky in the last run, in which case it is selected when
+    /// rerunning failed tests.
     pub fn failed_last(&self) -> bool {
         !self.last.as_expected || self.flaky_last
     }
 
-    /// Returns the record after one more run at the time `now`, on this build of the engine; 0 if the build is unknown.
+    /// Returns the record updated with one more run at time `now`. `build` identifies the engine,
+    /// or is 0 if unknown.
     pub(crate) fn after(before: Option<Self>, new: &NewVerdict, now: u64, build: u64) -> Self {
         let result = new.result;
         let first = Self {
@@ -146,7 +148,8 @@ impl Record {
                 .unexpected
                 .saturating_add(u32::from(!result.as_expected)),
             changes: old.changes.saturating_add(u32::from(changed)),
-            // The clock may have been set back.
+            // Use `now` even if it is earlier than the stored time, since the clock may have been
+            // set back.
             last_run: now,
             last_change: if changed { now } else { old.last_change },
             changed_from: if changed {
@@ -164,21 +167,22 @@ impl Record {
     }
 }
 
-/// The maximum number of samples in a mean, so that it follows changes of a test (V8's perfdata.py, MAX_SAMPLES).
+/// The maximum number of samples in a mean, so that it adapts when a test changes (MAX_SAMPLES in
+/// V8's perfdata.py).
 const MAX_SAMPLES: u32 = 100;
 
-/// The mean duration of a test: the mean of all its runs or, after 100 of them, one in which each new run
-/// weighs a hundredth.
+/// A test's mean duration: the plain mean of its first 100 runs, then a moving average in which
+/// each new run has a weight of 1/100.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Mean {
-    /// Milliseconds. Always finite and not negative, whatever was read from a file.
+    /// Milliseconds. Always finite and non-negative, even if the file is corrupt.
     millis: f32,
     /// The number of runs in the mean, at most 100; 0 if nothing is known.
     samples: u32,
 }
 
 impl Mean {
-    /// Restores a mean that was stored. Values that cannot be a mean result in an empty one.
+    /// Restores a stored mean. Invalid values produce an empty mean.
     pub(crate) fn from_stored(millis: f64, samples: i64) -> Self {
         let sane =
             millis.is_finite() && millis >= 0.0 && millis <= f64::from(u32::MAX) && samples > 0;
@@ -198,7 +202,7 @@ impl Mean {
     #[must_use]
     pub(crate) fn with(self, millis: u32) -> Self {
         let samples = (self.samples + 1).min(MAX_SAMPLES);
-        // Rounding must not make it negative.
+        // Clamp, because rounding could make the mean negative.
         let mean = (self.millis + (millis as f32 - self.millis) / samples as f32).max(0.0);
         Self {
             millis: mean,
@@ -206,7 +210,7 @@ impl Mean {
         }
     }
 
-    /// Returns the mean in milliseconds, if anything is known.
+    /// Returns the mean in milliseconds, or `None` if there are no samples.
     pub fn millis(self) -> Option<f32> {
         (self.samples > 0).then_some(self.millis)
     }
@@ -308,7 +312,7 @@ mod tests {
         assert!(flaky.is_flaky() && flaky.last_flaky_at() == 3 && !flaky.failed_last());
         assert!(
             !runs(&[(pass, 1), (fail, 2), (pass, 3)]).is_flaky(),
-            "the engine was broken and mended"
+            "the engine was broken and fixed"
         );
         let within = NewVerdict {
             flaky: true,

@@ -1,4 +1,5 @@
-//! History files in each state: missing, ours, damaged, locked, outdated, newer, another program's, on a full disk.
+//! History files in each state: missing, ours, damaged, locked, outdated, newer, another program's,
+//! on a full disk.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -208,7 +209,8 @@ fn two_writers_at_once_lose_nothing() {
                         noted("both", Outcome::Pass, 10),
                         noted(&own, Outcome::Pass, 1),
                     ];
-                    // Each thread may find the file locked by the other one. It tries again, as a run does.
+                    // Each thread may find the file locked by the other one. It tries again, as a
+                    // run does.
                     loop {
                         let db = HistoryDb::open_or_create(path, CONFIGURATION);
                         match db.and_then(|mut db| db.write(&noted, 1)) {
@@ -229,7 +231,7 @@ fn two_writers_at_once_lose_nothing() {
 }
 
 #[test]
-fn a_damaged_file_is_set_aside_and_the_next_one_is_written() {
+fn a_damaged_file_is_moved_aside_and_the_next_one_is_written() {
     let place = Place::new();
     let path = place.path();
     fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -293,7 +295,7 @@ fn a_good_file_is_not_renamed_by_a_process_that_saw_the_damaged_one() {
         .db()
         .write(&[noted("a", Outcome::Pass, 1)], 1)
         .unwrap();
-    assert_eq!(HistoryDb::set_aside(&place.path()).unwrap(), None);
+    assert_eq!(HistoryDb::move_aside(&place.path()).unwrap(), None);
     assert!(place.db().record("a").unwrap().is_some());
 }
 
@@ -355,7 +357,7 @@ fn a_full_disk_loses_the_last_results_and_nothing_else() {
         .collect();
     let error = db.write(&many, 2).unwrap_err();
     assert!(
-        !error.is_useless() && !error.is_locked() && error.to_string().contains("full"),
+        !error.needs_replacing() && !error.is_locked() && error.to_string().contains("full"),
         "{error}"
     );
     assert_eq!(place.db().last_results(&|| true).unwrap().by_key.len(), 1);
@@ -387,7 +389,8 @@ fn a_file_that_is_locked_for_too_long_costs_bounded_memory() {
     assert!(notices.iter().any(|notice| notice == lost), "{notices:?}");
 }
 
-/// What an interrupted run did not get to was forgotten, so that nothing was left to rerun.
+/// Regression: the tests that an interrupted run did not reach were forgotten, leaving nothing to
+/// rerun.
 #[test]
 fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
     let place = Place::new();
@@ -421,9 +424,10 @@ fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
     assert_eq!(unrun(), Vec::<String>::new(), "old ones are forgotten");
 }
 
-/// Before the first release, the versions went from 1 to 4. Such a file of version 1 must not pass for a current one.
+/// Before the first release, the versions went from 1 to 4. Such a file of version 1 must not be
+/// mistaken for a current one.
 #[test]
-fn a_file_from_before_the_first_release_is_not_read_and_is_set_aside() {
+fn a_file_from_before_the_first_release_is_not_read_and_is_moved_aside() {
     for version in [1, 4] {
         let place = Place::new();
         place

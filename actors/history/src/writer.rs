@@ -1,4 +1,4 @@
-//! The thread of a run that reads and writes its history, and the reporter that feeds it.
+//! The background thread that reads and writes a run's history, and the reporter that feeds it.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,31 +18,32 @@ use crate::history_db::HistoryDb;
 use crate::known::{KnownResults, LastResults};
 use crate::record::{NewVerdict, UnrunTest};
 
-/// Verdicts are handed to the thread when there are this many ...
-const BATCH: usize = 1024;
-/// ... or when the first of them has waited this long.
-const WAIT: Duration = Duration::from_secs(3);
-/// Maximum wait for the history thread's messages if no test ran.
-const NOTHING_NOTED: Duration = Duration::from_millis(10);
-/// Maximum number of verdicts that wait for a locked file; further ones are lost.
+/// The number of verdicts at which a batch is sent to the history thread.
+const BATCH_SIZE: usize = 1024;
+/// How long a verdict may wait before its batch is sent anyway.
+const FLUSH_INTERVAL: Duration = Duration::from_secs(3);
+/// How long to wait for the history thread's notices if no test ran.
+const EMPTY_RUN_TIMEOUT: Duration = Duration::from_millis(10);
+/// The maximum number of verdicts buffered while the file is locked. Additional ones are dropped.
 const MAX_WAITING: usize = 100_000;
 
-/// A verdict, and the content of its test; `None` if it is unknown.
-type Noted = (NewVerdict, Option<TestContent>);
+/// A verdict, and its test's content if known.
+type PendingVerdict = (NewVerdict, Option<TestContent>);
 
-/// Lists the tests that a run ended too early for. It runs on the history thread, since it may have to find them first.
+/// Lists the tests that a run stopped before reaching. Called on the history thread, since it may
+/// have to discover them first.
 type ListUnrun = Box<dyn FnOnce() -> Vec<UnrunTest> + Send>;
 
-/// Returns how to list the tests that a run ended too early for, if there are any.
+/// Returns a [`ListUnrun`] callback if the run left any tests unrun.
 type FindUnrun = dyn Fn(&RunEnd) -> Option<ListUnrun>;
 
 enum WriterRequest {
-    Note(Vec<Noted>),
-    /// The run ended too early for these tests.
+    Note(Vec<PendingVerdict>),
+    /// The run stopped before reaching these tests.
     NoteUnrun(ListUnrun),
     /// The verdicts of the tests with these keys may be wrong.
     Forget(Vec<u64>),
-    /// The unexpected results of the run have become the expected ones.
+    /// The run's unexpected results were accepted as the new expectations.
     Accept,
     End,
 }
@@ -52,15 +53,15 @@ enum WriterRequest {
 pub struct HistoryWriter {
     known: KnownResults,
     requests: Sender<WriterRequest>,
-    /// Gets the notices of the thread when it has written all verdicts.
+    /// Receives the thread's notices once it has written all verdicts.
     notices: Receiver<Vec<String>>,
-    /// True if any verdict was recorded, so that the file must be written.
+    /// Whether any verdict was recorded, in which case the file must be written.
     noted: Arc<AtomicBool>,
 }
 
 impl HistoryWriter {
-    /// Starts a thread that reads the history of `configuration` in the file `path`. `root` is the root of the tests, and
-    /// `engine` has the files of the engine; none if they are not known.
+    /// Starts a thread that loads the history of `configuration` from the file `path`. `root` is
+    /// the root of the tests, and `engine` lists the engine's files (empty if unknown).
     ///
     /// # Errors
     /// The system cannot start a thread.
@@ -74,7 +75,8 @@ impl HistoryWriter {
         let (requests, incoming) = channel();
         let (sender, notices) = channel();
         let for_thread = known.clone();
-        // Before the first test can change anything.
+        // Construct this here so that it records the start time and the engine's stamp before any
+        // test can change a file.
         let thread = HistoryThread::new(path, configuration, root, engine);
         let thread_body = move || thread.run(&for_thread, &incoming, &sender);
         std::thread::Builder::new()
@@ -88,13 +90,13 @@ impl HistoryWriter {
         })
     }
 
-    /// Returns the known durations of the tests; more arrive while the history is being read.
+    /// Returns the tests' earlier results, which become available once the history has loaded.
     pub fn known(&self) -> KnownResults {
         self.known.clone()
     }
 
-    /// Returns the reporter that records the verdicts of tests. `shared_name` returns the name that all runs of a test
-    /// share.
+    /// Returns the reporter that records the verdicts of tests. `shared_name` returns the name that
+    /// all runs of a test share.
     pub fn recorder(&self, shared_name: impl Fn(&TestName) -> TestName + 'static) -> Recorder {
         Recorder {
             shared_name: Box::new(shared_name),
@@ -110,31 +112,37 @@ impl HistoryWriter {
         }
     }
 
-    /// Records that the unexpected results of the run were [accepted](RunEnd::is_accepted), so that they are not rerun as failures.
+    /// Records that the unexpected results of the run were [accepted](RunEnd::is_accepted), so that
+    /// they are not rerun as failures.
     pub fn accept(&self) {
         // This fails only if the thread has died; `end` reports that.
         let _ = self.requests.send(WriterRequest::Accept);
     }
 
-    /// Waits at most `patience` until all recorded verdicts are written. After that time the thread keeps writing for as
-    /// long as the process lives. Returns notices for the user: at most one line about reading, one about writing.
-    pub fn end(self, patience: Duration) -> Vec<String> {
-        // Nobody needs durations after the run.
+    /// Waits up to `timeout` for all recorded verdicts to be written. After a timeout, the thread
+    /// keeps writing until the process exits. Returns notices for the user: at most one about
+    /// reading and one about writing.
+    pub fn end(self, timeout: Duration) -> Vec<String> {
+        // Durations are not needed after the run.
         self.known.stop_reading();
         // This fails only if the thread has died; then there is nothing to wait for.
         let _ = self.requests.send(WriterRequest::End);
         if !self.noted.load(Ordering::Relaxed) {
-            return self.notices.recv_timeout(NOTHING_NOTED).unwrap_or_default();
+            return self
+                .notices
+                .recv_timeout(EMPTY_RUN_TIMEOUT)
+                .unwrap_or_default();
         }
-        match self.notices.recv_timeout(patience) {
+        match self.notices.recv_timeout(timeout) {
             Ok(notices) => {
-                // The results are saved by now. Nothing more is sent: this waits for the checkpoint, which ends the thread.
-                let _ = self.notices.recv_timeout(patience);
+                // The results are saved. Nothing more is sent, so this waits for the thread to
+                // checkpoint and exit.
+                let _ = self.notices.recv_timeout(timeout);
                 notices
             }
             Err(error) => {
                 let why = match error {
-                    RecvTimeoutError::Timeout => "writing the file takes too long",
+                    RecvTimeoutError::Timeout => "writing the file timed out",
                     RecvTimeoutError::Disconnected => "internal error: its thread has died",
                 };
                 vec![format!("results are not saved in the history: {why}")]
@@ -143,33 +151,35 @@ impl HistoryWriter {
     }
 }
 
-/// A reporter that records the verdicts of tests and hands them to the history thread in batches. It never blocks.
+/// A reporter that records the verdicts of tests and hands them to the history thread in batches.
+/// It never blocks.
 pub struct Recorder {
     shared_name: Box<dyn Fn(&TestName) -> TestName>,
     requests: Sender<WriterRequest>,
     known: KnownResults,
     any: Arc<AtomicBool>,
-    noted: Vec<Noted>,
+    noted: Vec<PendingVerdict>,
     /// The keys of the tests whose verdicts came from other machines.
     from_peers: Vec<u64>,
     unrun: Box<FindUnrun>,
-    /// When the first verdict of the batch was recorded, since the run's start.
+    /// When the batch's first verdict was recorded, relative to the start of the run.
     since: Option<Duration>,
     all: u64,
     rewrites_expected: bool,
 }
 
 impl Recorder {
-    /// Makes it record the tests that the run ends too early for as well. `unrun` returns how to list them, if there are
-    /// any; the list is made on the history thread.
+    /// Also records the tests that the run stops before reaching. If there are any, `unrun` returns
+    /// a callback that lists them on the history thread.
     #[must_use]
     pub fn with_unrun(mut self, unrun: impl Fn(&RunEnd) -> Option<ListUnrun> + 'static) -> Self {
         self.unrun = Box::new(unrun);
         self
     }
 
-    /// Sets whether the run rewrites expected files. The content of tests with such a file is then recorded as unknown:
-    /// the history thread may read the file when it is no longer the one that the test was judged by.
+    /// Sets whether the run rewrites expected-output files. If so, the content of tests that have
+    /// an expected-output file is recorded as unknown, because the history thread may read a newer
+    /// version than the one that the test was judged against.
     #[must_use]
     pub fn rewriting_expected(self, rewrites_expected: bool) -> Self {
         Self {
@@ -194,7 +204,8 @@ impl Reporter for Recorder {
         match &event.kind {
             // A test that skipped itself has tested nothing, so its earlier outcome still holds.
             EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
-            // A test may end otherwise in a process of its own, where it also takes longer.
+            // Warm results are not recorded: a cold run may have a different outcome, and takes
+            // longer.
             EventKind::Finished(report) if report.is_warm() => {}
             EventKind::Finished(report) => {
                 self.all += 1;
@@ -210,8 +221,9 @@ impl Reporter for Recorder {
                     .filter(|case| !(self.rewrites_expected && case.expected_file.is_some()));
                 self.noted.push((verdict, case.map(TestContent::new)));
                 let since = *self.since.get_or_insert(event.elapsed);
-                if self.noted.len() >= BATCH
-                    || (self.all.is_multiple_of(64) && event.elapsed.saturating_sub(since) >= WAIT)
+                if self.noted.len() >= BATCH_SIZE
+                    || (self.all.is_multiple_of(64)
+                        && event.elapsed.saturating_sub(since) >= FLUSH_INTERVAL)
                 {
                     self.flush();
                 }
@@ -239,7 +251,7 @@ impl Reporter for Recorder {
     fn tick(&mut self, status: &RunStatus) {
         if self
             .since
-            .is_some_and(|since| status.elapsed.saturating_sub(since) >= WAIT)
+            .is_some_and(|since| status.elapsed.saturating_sub(since) >= FLUSH_INTERVAL)
         {
             self.flush();
         }
@@ -251,12 +263,12 @@ struct HistoryThread {
     path: PathBuf,
     configuration: String,
     engine: EngineFiles,
-    /// The engine's stamp when the run began.
+    /// The engine's stamp when the run started.
     stamp: u64,
     digests: TestDigests,
     db: Option<HistoryDb>,
     waiting: Vec<NewVerdict>,
-    /// The tests that the run ended too early for.
+    /// The tests that the run stopped before reaching.
     unrun: Vec<UnrunTest>,
     /// The keys of the tests whose verdicts may be wrong.
     invalid: Vec<u64>,
@@ -267,7 +279,7 @@ struct HistoryThread {
     lost: u64,
     /// When the file was last found locked.
     locked: Option<Instant>,
-    /// True if nothing more will be written.
+    /// Whether writing has been abandoned.
     given_up: bool,
     notices: Vec<String>,
 }
@@ -319,24 +331,26 @@ impl HistoryThread {
                 "{lost} results were not saved in the history: its file was locked for too long"
             ));
         }
-        // The run may have stopped waiting.
+        // Ignore send errors: the run may have stopped waiting.
         let _ = done.send(self.notices);
         if let Some(Err(error)) = self.db.map(HistoryDb::checkpoint) {
-            log::info!("the history has no checkpoint: {error}");
+            log::info!("cannot checkpoint the history: {error}");
         }
     }
 
     /// Reads the results of earlier runs. If that fails, the run continues as if there were none.
     fn read(&mut self, known: &KnownResults) -> LastResults {
         match self.try_read(known) {
-            // The first write sets the file aside. A run that writes nothing might end before it could say so.
+            // Leave it to the first write to move the file aside. A run that writes nothing might
+            // exit before reporting the move.
             Err(DatabaseError::Outdated { .. }) => LastResults::default(),
-            Err(error) if error.is_useless() => {
-                self.set_aside(&error);
+            Err(error) if error.needs_replacing() => {
+                self.move_aside(&error);
                 LastResults::default()
             }
             Err(error) => {
-                // A locked file may become writable later. A newer file, or another program's, does not.
+                // A locked file may become writable later, unlike a newer file or another
+                // program's.
                 self.given_up = !error.is_locked();
                 self.add_notice(format!("the history is not used: {error}"));
                 LastResults::default()
@@ -353,9 +367,9 @@ impl HistoryThread {
     }
 
     /// Renames a damaged or outdated file; the next write creates a new one.
-    fn set_aside(&mut self, error: &DatabaseError) {
+    fn move_aside(&mut self, error: &DatabaseError) {
         self.db = None;
-        match HistoryDb::set_aside(&self.path) {
+        match HistoryDb::move_aside(&self.path) {
             Ok(Some(aside)) => {
                 let name = aside.file_name().unwrap_or_default().display();
                 self.add_notice(format!(
@@ -364,22 +378,22 @@ impl HistoryThread {
             }
             // Another runner has renamed it already.
             Ok(None) => {}
-            Err(stays) => {
+            Err(rename_error) => {
                 self.given_up = true;
                 self.add_notice(format!(
-                    "the history is not used: {error}; cannot rename the file: {stays}"
+                    "the history is not used: {error}; cannot rename the file: {rename_error}"
                 ));
             }
         }
     }
 
-    fn note(&mut self, noted: Vec<Noted>) {
+    fn note(&mut self, noted: Vec<PendingVerdict>) {
         let digests = &mut self.digests;
         digests.forget();
         let noted: Vec<NewVerdict> = noted
             .into_iter()
             .map(|(noted, content)| NewVerdict {
-                content: content.map_or(0, |one| digests.digest(&one)),
+                content: content.map_or(0, |content| digests.digest(&content)),
                 ..noted
             })
             .collect();
@@ -392,8 +406,12 @@ impl HistoryThread {
         let room = MAX_WAITING.saturating_sub(self.waiting.len());
         self.lost += noted.len().saturating_sub(room) as u64;
         self.waiting.extend(noted.into_iter().take(room));
-        // Not for each batch: finding out that the file is locked takes a while.
-        if self.locked.is_some_and(|since| since.elapsed() < WAIT) {
+        // Back off instead of retrying on every batch, because detecting that the file is locked is
+        // slow.
+        if self
+            .locked
+            .is_some_and(|since| since.elapsed() < FLUSH_INTERVAL)
+        {
             return;
         }
         match self.write() {
@@ -406,14 +424,15 @@ impl HistoryThread {
         }
     }
 
-    /// Writes the waiting verdicts. If the file is damaged, it is set aside once and a new one is written.
+    /// Writes the pending verdicts. If the file is damaged, moves it aside and retries once with a
+    /// new file.
     fn write(&mut self) -> Result<(), DatabaseError> {
         if self.waiting.is_empty() || self.given_up {
             return Ok(());
         }
         match self.try_write() {
-            Err(error) if error.is_useless() => {
-                self.set_aside(&error);
+            Err(error) if error.needs_replacing() => {
+                self.move_aside(&error);
                 if self.given_up {
                     Ok(())
                 } else {
@@ -424,7 +443,8 @@ impl HistoryThread {
         }
     }
 
-    /// Writes which tests did not run, have no valid verdict or were accepted, after all verdicts.
+    /// Records the tests that did not run, have no valid verdict, or were accepted. Called after
+    /// all verdicts are written.
     fn write_unrun(&mut self) -> Result<(), DatabaseError> {
         if (self.unrun.is_empty() && self.invalid.is_empty() && self.accepted.is_empty())
             || self.given_up
@@ -440,7 +460,8 @@ impl HistoryThread {
     fn try_write(&mut self) -> Result<(), DatabaseError> {
         let db = opened(&mut self.db, &self.path, &self.configuration)?;
         if self.engine.stamp() != self.stamp {
-            // The engine has changed, so the verdicts may be from either build.
+            // The engine has changed, so the verdicts may be from either build. Record the build as
+            // unknown.
             self.engine = EngineFiles::default();
         }
         db.set_engine(&self.engine)?;
@@ -449,8 +470,8 @@ impl HistoryThread {
         Ok(())
     }
 
-    /// Removes old tests. An error is only logged: pruning can wait for another run, and a lasting problem is reported
-    /// when something has to be written.
+    /// Prunes old tests. Errors are only logged: pruning can wait for another run, and a persistent
+    /// problem is reported on the next write.
     fn prune(&mut self) {
         if self.given_up || self.locked.is_some() {
             return;
@@ -467,7 +488,7 @@ impl HistoryThread {
     }
 }
 
-/// Returns the open history, and creates it if there is none.
+/// Returns the history, opening or creating it if it is not open yet.
 fn opened<'a>(
     db: &'a mut Option<HistoryDb>,
     path: &Path,

@@ -1,36 +1,37 @@
-//! Machines as people name them: `build7`, `10.0.0.7:9992`, `fe80::1%eth0`, `[fe80::1%eth0]:9992`.
+//! Parses and resolves user-specified hosts: `build7`, `10.0.0.7:9992`, `fe80::1%eth0`,
+//! `[fe80::1%eth0]:9992`.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-/// How long a name server may take to answer.
+/// The timeout for resolving a host name.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Why a text leads to no machine.
+/// Why a host cannot be parsed or resolved.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The text has no host.
-    #[error("'{0}' does not name a host")]
+    /// The host is empty or invalid.
+    #[error("'{0}' is not a valid host")]
     Name(String),
-    /// What follows the host is no port.
+    /// The port is invalid.
     #[error("'{0}' is not a port number")]
     Port(String),
-    /// The system cannot look the host up.
+    /// The host name cannot be resolved.
     #[error(transparent)]
     Lookup(#[from] io::Error),
     /// The host is known, but has no address.
     #[error("it has no address")]
     NoAddress,
-    /// No name server has answered in time.
+    /// The lookup timed out.
     #[error("timed out")]
     TimedOut,
 }
 
-/// Splits a text into the host and its port, if it has one.
+/// Splits a string into a host and an optional port.
 ///
 /// # Errors
-/// What is wrong with the text.
+/// Fails if the host or the port is invalid.
 pub fn split(text: &str) -> Result<(&str, Option<u16>), HostError> {
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, "")) => (host, None),
@@ -48,10 +49,11 @@ pub fn split(text: &str) -> Result<(&str, Option<u16>), HostError> {
     Ok((host, port.map(parse).transpose()?))
 }
 
-/// Returns the address of a host. The system knows the interfaces that link-local addresses name.
+/// Resolves a host to its first address. The system resolver handles the interface names in
+/// link-local addresses.
 ///
 /// # Errors
-/// Why there is none.
+/// Fails if the string is invalid, or if the lookup fails, times out or finds no address.
 pub async fn look_up(text: &str, default_port: u16) -> Result<SocketAddr, HostError> {
     let (host, port) = split(text)?;
     let found = tokio::net::lookup_host((host, port.unwrap_or(default_port)));
@@ -61,7 +63,8 @@ pub async fn look_up(text: &str, default_port: u16) -> Result<SocketAddr, HostEr
     found?.next().ok_or(HostError::NoAddress)
 }
 
-/// Returns the addresses at which other machines may reach a port; loopback only if there are no others.
+/// Returns the addresses at which other machines may reach a port; loopback only if there are no
+/// others.
 pub fn reachable_at(bound: SocketAddr) -> Vec<SocketAddr> {
     if !bound.ip().is_unspecified() {
         return vec![bound];

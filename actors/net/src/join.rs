@@ -1,7 +1,9 @@
-//! How a worker joins a run: it connects to the runner, at any time and from anywhere, with one secret that both have.
+//! Lets a worker join a run by connecting to the runner, at any time and from anywhere, using a
+//! shared secret.
 //!
-//! Both ends derive the same two keys from the secret and the run's id, one for the runner and one for all its workers.
-//! Each end of the TLS connection accepts only the other's key. The secret itself is never sent.
+//! Both ends derive the same two keys from the secret and the run's id, one for the runner and one
+//! for all its workers. Each end of the TLS connection accepts only the other's key. The secret
+//! itself is never sent.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -23,10 +25,10 @@ use zeroize::Zeroizing;
 use crate::link::{Admission, ByteStream, End, SecureListener, Tls, TlsError, dialled};
 use crate::trust::TrustedKeys;
 
-/// The maximum time for a connection and its handshake.
+/// The timeout for connecting, including the handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The minimum length of a secret in characters. Whoever can connect to a runner learns its public key, and can then try
-/// secrets at any speed.
+/// The minimum length of a secret in characters. Anyone who can connect to a runner learns its
+/// public key, and can then brute-force the secret offline.
 pub const MIN_SECRET_LENGTH: usize = 32;
 /// The maximum size of a secret's file in bytes.
 const MAX_FILE_BYTES: u64 = 4096;
@@ -34,17 +36,17 @@ const MAX_FILE_BYTES: u64 = 4096;
 /// The secret that a runner and its workers share. Wiped from memory when dropped.
 pub struct JoinSecret(Zeroizing<String>);
 
-/// Why there is no secret. No message has any part of one.
+/// Why the secret is unavailable. The messages never contain any part of it.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
     /// Neither the variable nor a file is given.
     #[error(
-        "there is no secret: set {VARIABLE}, or name a file with --join-secret-file; `runner worker --new-secret` makes one"
+        "no join secret was provided\nhelp: set {VARIABLE} or pass --join-secret-file; `runner worker --new-secret` generates a secret"
     )]
     Missing,
     /// The secret could be guessed.
     #[error(
-        "the secret in {0} has fewer than {MIN_SECRET_LENGTH} characters; `runner worker --new-secret` makes one"
+        "the secret in {0} has fewer than {MIN_SECRET_LENGTH} characters\nhelp: generate one with `runner worker --new-secret`"
     )]
     Short(String),
     /// The file cannot be read.
@@ -52,14 +54,14 @@ pub enum SecretError {
     File {
         /// The file.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The file is not private.
     #[error("other users have access to the secret in {}: its mode must be 0600", .0.display())]
     Exposed(PathBuf),
-    /// The system has no random numbers.
-    #[error("cannot make a secret: {0}")]
+    /// The system's random number generator failed.
+    #[error("cannot generate a secret: {0}")]
     Random(#[from] getrandom::Error),
     /// The keys cannot be used.
     #[error(transparent)]
@@ -67,7 +69,7 @@ pub enum SecretError {
 }
 
 impl JoinSecret {
-    /// Makes a secret of 64 hexadecimal digits.
+    /// Generates a secret of 64 hexadecimal digits.
     ///
     /// # Errors
     /// [`SecretError::Random`]
@@ -77,14 +79,16 @@ impl JoinSecret {
         Ok(Self(Digest(bytes).to_string().into()))
     }
 
-    /// Returns the secret in this `file`, or else in the value of the `variable`. Blanks around it do not count.
+    /// Reads the secret from `file`, or else from the value of `variable`. Surrounding whitespace
+    /// is ignored.
     ///
     /// # Errors
     /// [`SecretError`]
     pub fn find(file: Option<&Path>, variable: Option<&OsStr>) -> Result<Self, SecretError> {
         let (text, place) = match (file, variable) {
             (Some(path), _) => (read_private(path)?, path.display().to_string()),
-            // A service for CI gives a pull request from a fork an empty variable.
+            // CI services pass an empty variable to pull requests from forks, so treat that as
+            // unset.
             (None, Some(value)) if !value.is_empty() => {
                 (value.to_string_lossy().into_owned().into(), VARIABLE.into())
             }
@@ -116,7 +120,7 @@ impl JoinSecret {
     /// # Errors
     /// [`SecretError::Tls`]
     pub fn keys(&self, id: &str) -> Result<JoinKeys, SecretError> {
-        // The length keeps the end of the secret from passing for the start of the id.
+        // The length prefix keeps the boundary between the secret and the id unambiguous.
         let material = Zeroizing::new(format!("{}:{}{id}", self.0.len(), self.expose()));
         let key =
             |context| SigningKey::from_bytes(&blake3::derive_key(context, material.as_bytes()));
@@ -154,19 +158,19 @@ pub struct JoinKeys {
     worker: Tls,
 }
 
-/// Why a worker has no connection.
+/// Why a worker cannot connect.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// A runner answers at this address, and no other.
-    #[error("the runner at {0} has another secret, or another --join-id")]
+    /// The only runner that answered, at this address, belongs to a different run.
+    #[error("the runner at {0} has a different secret, or another --join-id")]
     OtherRun(String),
-    /// No address leads to a runner; each with the reason.
+    /// No runner could be reached. Lists each address with its error.
     #[error("cannot reach the runner at {}", .0.join("; at "))]
     Unreachable(Vec<String>),
 }
 
 impl JoinKeys {
-    /// Opens the runner's port, by default any port of all addresses.
+    /// Opens the runner's port. The default is any free port on all addresses.
     ///
     /// # Errors
     /// The address cannot be bound.
@@ -179,7 +183,8 @@ impl JoinKeys {
         }
     }
 
-    /// Dials all these addresses at once, each `HOST:PORT`. Returns the first at which the runner proves its key.
+    /// Dials all addresses (each `HOST:PORT`) concurrently. Returns the first at which the runner
+    /// proves its key.
     ///
     /// # Errors
     /// [`JoinError`]
@@ -210,7 +215,7 @@ impl JoinKeys {
     }
 }
 
-/// Tries the addresses of a host name in turn. Returns how the last one failed if all do.
+/// Tries each address of a host name in order. If all fail, returns the last error.
 async fn dial(address: &str, tls: &Tls) -> Result<Box<dyn ByteStream>, End> {
     let found = tokio::net::lookup_host(address)
         .await

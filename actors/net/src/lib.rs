@@ -1,19 +1,20 @@
-//! Finds peers on the network, decides which to trust, and exchanges messages with them.
+//! The networking layer shared by `peerd` and `runner`: finds peers, decides which ones to trust,
+//! and exchanges messages with them.
 //!
-//! A tour, in the order in which two machines meet:
+//! The main modules, in the order in which they are involved when two machines meet:
 //!
-//! 1. [`discovery`] owns the UDP sockets. It signs this machine's announcements and verifies those of
-//!    others.
+//! 1. [`discovery`] owns the UDP sockets. It signs this machine's announcements and verifies those
+//!    of others.
 //! 2. [`membership`] decides from these datagrams which peers are present, and when to dial them.
 //! 3. [`trust`] decides which keys are trusted, from approvals and signed statements.
 //! 4. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
 //!
-//! A worker needs none of the first three to [`join`] a run: it has an address and a secret.
+//! A worker needs none of the first three to [`join`] a run, only an address and a secret.
 //!
 //! Threads: one thread owns the UDP sockets. Links live on the arbiter that opened them.
 //!
-//! Invariants: nothing is read from a peer without a limit that was set before. A key that is not trusted gets no link,
-//! except for one small message at a port that admits any key.
+//! Invariants: everything read from a peer is bounded by a predefined limit. An untrusted key
+//! cannot open a link, except to send one small message to a port that accepts any key.
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -26,8 +27,9 @@ pub mod link;
 pub mod membership;
 pub mod trust;
 
-/// Returns an IPv4 address that came through an IPv6 socket as IPv4, and any other one unchanged: `SocketAddr::set_ip`
-/// would drop the interface of a link-local address, without which nothing can be sent to it.
+/// Converts an IPv4-mapped IPv6 address to IPv4, and returns any other address unchanged.
+/// `SocketAddr::set_ip` is avoided because it would drop a link-local address's scope id, which is
+/// needed to send to it.
 pub fn canonical(address: SocketAddr) -> SocketAddr {
     match address {
         SocketAddr::V6(v6) => v6
@@ -38,12 +40,13 @@ pub fn canonical(address: SocketAddr) -> SocketAddr {
     }
 }
 
-/// Whether an address is valid on one link only, and on this machine only together with the number of an interface.
+/// Whether this is an IPv6 link-local address, which is usable only together with an interface
+/// index.
 pub fn is_link_local(address: &SocketAddr) -> bool {
     matches!(address, SocketAddr::V6(v6) if v6.ip().is_unicast_link_local())
 }
 
-/// Returns the host of an address as text, without the port.
+/// Formats the host of an address, without the port.
 pub fn host_text(address: &SocketAddr) -> String {
     match address {
         SocketAddr::V6(v6) if v6.scope_id() != 0 => format!("{}%{}", v6.ip(), v6.scope_id()),
@@ -56,12 +59,12 @@ pub fn host_text(address: &SocketAddr) -> String {
 pub enum Endpoint {
     /// A TCP address.
     Tcp(SocketAddr),
-    /// The path of a unix socket, of any length. It stands for both ends of a connection.
+    /// The path of a unix socket, of any length. Used for both ends of a connection.
     Unix(PathBuf),
 }
 
 impl Endpoint {
-    /// Returns the TCP address. A unix socket is on this machine and has no port: 127.0.0.1:0.
+    /// Returns the TCP address, or 127.0.0.1:0 for a unix socket.
     pub fn address(&self) -> SocketAddr {
         match self {
             Self::Tcp(address) => *address,

@@ -1,6 +1,6 @@
-//! From a plan of the wrapper to its report.
+//! Executes a wrapper plan as an action, and retrieves the wrapper's report.
 //!
-//! The input root of an action has the tree, `runner`, and the files that were made for the test.
+//! An action's input root contains the tree, `runner`, and the files generated for the test.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -27,27 +27,28 @@ use crate::blobs::{BlobSet, Content};
 use crate::error::{RemoteError, check};
 use crate::hashing::HashFunction;
 use crate::server::{Server, Watch, read};
-use crate::wrapper::{self, MADE, OUTPUTS, Plan, Report, STREAM_LIMIT};
+use crate::wrapper::{self, GENERATED, OUTPUTS, Plan, Report, STREAM_LIMIT};
 use crate::{CacheUse, RemoteSettings};
 
-/// The name of the tree in the input root. Its path is replaced in the output of tests, and the input root may be `/`, so
-/// this is no word that a test prints by chance.
+/// The name of the tree in the input root. Its path is rewritten in test output, and the input root
+/// may be `/`, so the name must be something that no test prints by chance.
 pub const TREE: &str = "tree-of-flotilla";
-/// The name of `runner` there, which is both the wrapper and the built-in shell.
+/// The name of `runner` in the input root. It serves as both the wrapper and the built-in shell.
 pub const RUNNER: &str = "runner";
-/// The time that an action has beyond the limits that the wrapper enforces.
+/// The extra time that an action is allowed beyond the timeouts that the wrapper enforces.
 const MARGIN: Duration = Duration::from_secs(60);
-/// The longest time limit that an action asks for; servers refuse what they think too long.
+/// The longest timeout that an action requests, since servers reject timeouts that they consider
+/// too long.
 const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// All that one action needs besides the tree.
+/// Everything that one action needs besides the tree.
 pub struct ActionSpec {
     pub plan: Plan,
-    /// The files that were made for the test, by name.
+    /// The files generated for the test, by name.
     pub made: BTreeMap<String, Vec<u8>>,
 }
 
-/// What the wrapper has found.
+/// The wrapper's results for one action.
 pub struct ActionEnd {
     pub report: Report,
     /// Standard output and standard error.
@@ -56,7 +57,7 @@ pub struct ActionEnd {
     pub cached: bool,
 }
 
-/// A server that has the inputs of a run.
+/// A server to which a run's inputs have been uploaded.
 pub struct Actions {
     pub server: Server,
     settings: Arc<RemoteSettings>,
@@ -65,16 +66,17 @@ pub struct Actions {
     runner: Digest,
     /// The blobs of the tree and of `runner`.
     inputs: BlobSet,
-    /// How often the inputs were sent again.
+    /// How many times the inputs have been re-uploaded.
     repairs: Cell<u32>,
-    /// Held while they are sent again.
+    /// Held during a re-upload.
     repairing: Mutex<()>,
-    /// Whether the server has failed to look into its action cache.
-    is_cache_closed: Cell<bool>,
+    /// Whether an action cache lookup has failed, which disables further lookups.
+    is_cache_disabled: Cell<bool>,
 }
 
 impl Actions {
-    /// Sends what the server lacks of the tree and of `program`, which is the build of `runner` for its workers.
+    /// Uploads the missing blobs of the tree and of `program`, the build of `runner` for the
+    /// server's workers.
     pub async fn prepare(
         server: Server,
         settings: Arc<RemoteSettings>,
@@ -111,7 +113,7 @@ impl Actions {
             inputs,
             repairs: Cell::new(0),
             repairing: Mutex::new(()),
-            is_cache_closed: Cell::new(false),
+            is_cache_disabled: Cell::new(false),
         };
         actions.send_inputs().await?;
         Ok(actions)
@@ -126,7 +128,7 @@ impl Actions {
         self.server.upload(&missing, &progress).await
     }
 
-    /// Has an action executed. With `may_be_cached`, the result may be one from the action cache.
+    /// Executes an action. With `may_be_cached`, the result may come from the action cache.
     pub async fn run(
         &self,
         spec: &ActionSpec,
@@ -138,15 +140,16 @@ impl Actions {
         let Err(RemoteError::Missing(why)) = result else {
             return result;
         };
-        // Servers evict blobs at any time, and all actions in flight then fail together. The first one to get the lock
-        // sends the inputs again. The others see from the count that this has happened since they began.
-        let turn = self.repairing.lock().await;
+        // Servers evict blobs at any time, and all actions in flight then fail together. The first
+        // to take the lock re-uploads the inputs. The others see from the counter that this has
+        // happened since they started.
+        let guard = self.repairing.lock().await;
         if self.repairs.get() == repairs {
             log::debug!("sending the inputs again: {why}");
             self.send_inputs().await?;
             self.repairs.set(repairs + 1);
         }
-        drop(turn);
+        drop(guard);
         self.run_once(spec, false, watch).await
     }
 
@@ -184,7 +187,7 @@ impl Actions {
         server.upload(&blobs, &|_, _| ()).await?;
         let response = server.execute(&request, watch).await?;
         check(response.status).map_err(|error| match error {
-            // The server has answered, so the status is about this one action.
+            // The server responded, so the status only concerns this action.
             RemoteError::Unavailable(why)
             | RemoteError::Refused(why)
             | RemoteError::Failed(why) => action_failed(why),
@@ -194,9 +197,10 @@ impl Actions {
             .await
     }
 
-    /// Returns the result that the action cache has, if it is whole. The cache only saves time, so no error of it counts.
+    /// Returns the cached result, if there is a complete one. The cache is only an optimisation, so
+    /// its errors are not fatal.
     async fn cached(&self, action: &Action) -> Option<ActionEnd> {
-        if self.is_cache_closed.get() {
+        if self.is_cache_disabled.get() {
             return None;
         }
         match self
@@ -210,7 +214,7 @@ impl Actions {
                 .inspect_err(|error| log::debug!("cannot use a cached result: {error}"))
                 .ok(),
             Err(error) => {
-                if !self.is_cache_closed.replace(true) {
+                if !self.is_cache_disabled.replace(true) {
                     let text =
                         format!("runs all tests, because its action cache cannot be read: {error}");
                     let _ = self.events.send(GatewayEvent::Notice(text));
@@ -220,7 +224,7 @@ impl Actions {
         }
     }
 
-    /// Returns the action that may be cached, and adds the blobs that it has of its own.
+    /// Builds the cacheable form of the action, and adds its action-specific blobs to `blobs`.
     fn action(&self, spec: &ActionSpec, blobs: &mut BlobSet) -> Result<Action, RemoteError> {
         let mut add = |bytes: Vec<u8>| Some(blobs.add(self.server.function, bytes));
         let mut root = Directory::default();
@@ -236,7 +240,7 @@ impl Actions {
             }
             .encode_to_vec());
             root.directories.push(DirectoryNode {
-                name: MADE.into(),
+                name: GENERATED.into(),
                 digest,
             });
         }
@@ -290,9 +294,9 @@ impl Actions {
         if result.exit_code != 0 || files[0].is_none() {
             return Err(self.wrapper_failure(&result).await);
         }
-        let invalid =
-            || RemoteError::Failed("the outputs of an action are not those of the wrapper".into());
-        // A server may put the content of a file into the result. The other files are downloaded together.
+        let invalid = || RemoteError::Failed("an action returned invalid wrapper output".into());
+        // A server may inline a file's content in the result. The remaining files are downloaded
+        // together.
         let mut contents =
             files.map(|file| file.map(|file| file.contents.clone()).unwrap_or_default());
         let mut to_fill = Vec::new();
@@ -327,7 +331,7 @@ impl Actions {
         })
     }
 
-    /// Explains an action that has left no report, with what it wrote to standard error.
+    /// Returns the error for an action that produced no report, quoting its standard error.
     async fn wrapper_failure(&self, result: &ActionResult) -> RemoteError {
         let mut stderr = result.stderr_raw.clone();
         if let Some(digest) = &result.stderr_digest
@@ -339,7 +343,7 @@ impl Actions {
             }
         }
         let text = format!(
-            "the wrapper ended with exit code {} and no report: {}",
+            "the wrapper exited with code {} and no report: {}",
             result.exit_code,
             untrusted_text(stderr.trim_ascii(), SHORT)
         );
@@ -347,16 +351,18 @@ impl Actions {
     }
 }
 
-/// Returns a stream from its file, and from the number of bytes that the test wrote; `None` if the two do not agree.
+/// Rebuilds a stream from its file and the number of bytes that the test wrote. Returns `None` if
+/// the two are inconsistent.
 fn captured(bytes: Vec<u8>, total: u64) -> Option<Captured> {
     let limit = STREAM_LIMIT as u64;
     let tail = if total > limit { STREAM_LIMIT / 2 } else { 0 };
     (bytes.len() as u64 == total.min(limit)).then_some(Captured { bytes, total, tail })
 }
 
-/// Returns the error of an action that has failed for this reason, with a way out if `runner` does not start there.
+/// Returns the error for a failed action, with a hint if `runner` cannot start on the worker.
 fn action_failed(mut why: String) -> RemoteError {
-    // Loaders and workers name the program that they cannot start, and another build names the option that it lacks.
+    // The dynamic loader and the worker mention the program that they cannot start, and an
+    // incompatible version of `runner` mentions the option that it does not recognise.
     if why.contains(&format!("/{RUNNER}")) || why.contains(wrapper::OPTION) {
         why.push_str(
             "; this build of runner does not run on the workers, whose C library may be older or missing: pass one that \
@@ -370,13 +376,13 @@ fn internal(error: impl std::fmt::Display) -> RemoteError {
     RemoteError::Refused(format!("internal error: {error}"))
 }
 
-/// Makes the tree's Merkle nodes once more, in the server's form and with its digest function.
+/// Converts the tree's Merkle nodes to the server's format and digest function.
 struct Conversion<'a> {
     tree: &'a Tree,
     function: HashFunction,
-    /// The server's digest of each file, by our own.
+    /// The server's digest of each file, keyed by our digest.
     digests: BTreeMap<OwnDigest, Digest>,
-    /// The server's digest of each directory that is converted already.
+    /// The server's digest of each directory converted so far.
     directories: BTreeMap<OwnDigest, Digest>,
     blobs: &'a mut BlobSet,
 }
@@ -390,7 +396,7 @@ impl Conversion<'_> {
         let blob = blob.ok_or_else(|| internal("a directory is missing"))?;
         let entries = OwnDirectory::decode(blob).map_err(internal)?;
         let mut directory = Directory::default();
-        // Both forms are sorted by bytes.
+        // Both formats sort entries bytewise, so the order carries over.
         for entry in entries.entries() {
             let name = utf8(entry.name.as_bytes())?;
             match &entry.node {
@@ -434,7 +440,7 @@ fn file(name: &str, digest: Option<Digest>, is_executable: bool) -> FileNode {
 fn utf8(name: &[u8]) -> Result<String, RemoteError> {
     String::from_utf8(name.to_vec()).map_err(|_| {
         RemoteError::Refused(format!(
-            "cannot send the input {}: the API needs names in UTF-8",
+            "cannot send the input {}: the API requires UTF-8 names",
             untrusted_text(name, NAME)
         ))
     })

@@ -1,4 +1,4 @@
-//! From a lease to its result: the counterpart of a pool's thread.
+//! Runs one lease remotely and judges it. The counterpart of a local pool's thread.
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ use crate::wrapper::STREAM_LIMIT;
 pub struct Attempts {
     pub actions: Actions,
     planner: Planner,
-    /// Set once each trial of the packet has passed.
+    /// One cell per smoke test in the packet, set once it has passed.
     smoke_tests: Vec<OnceCell<()>>,
 }
 
@@ -41,7 +41,8 @@ impl Attempts {
         }
     }
 
-    /// Checks that the engines start on the server's workers. Otherwise every test would fail there.
+    /// Checks that the engines start on the server's workers. Otherwise every test would fail
+    /// there.
     pub async fn probe(&self, watch: &Watch<'_>) -> Result<(), RemoteError> {
         for argv in self.planner.probes() {
             let name = Path::new(&argv[0])
@@ -83,7 +84,7 @@ impl Attempts {
     /// Runs and judges a test.
     ///
     /// # Errors
-    /// No test can run there, for now or for good.
+    /// No test can run on the server, either temporarily or permanently.
     pub async fn attempt(
         &self,
         case: TestCase,
@@ -93,7 +94,7 @@ impl Attempts {
         let expected =
             expected_output(&case, &self.planner.root, false).map_err(|error| error.to_string());
         if case.service.is_some() {
-            let reason = "it needs a service, which an action cannot have".into();
+            let reason = "it needs a service, which remote actions do not support".into();
             return Ok(RemoteEnding::ExecutorError { reason });
         }
         let spec = match self.planner.test(&case) {
@@ -123,7 +124,7 @@ impl Attempts {
         }
     }
 
-    /// Makes sure that the engine of a test has passed its trials.
+    /// Ensures that the test's engine has passed its smoke tests.
     async fn smoke_tests(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
         for (smoke_test, passed) in self
             .planner
@@ -152,7 +153,7 @@ impl Attempts {
             .planner
             .test(&smoke_test.beside(case))
             .map_err(|error| RemoteError::Failed(error.to_string()))?;
-        // The run must not take the start of the trial for that of the test.
+        // The run must not mistake the start of the smoke test for the start of the test.
         let silent = Watch {
             executing: &|| (),
             ..*watch
@@ -167,7 +168,7 @@ impl Attempts {
         }
     }
 
-    /// Runs the action of a test until there is a judgement.
+    /// Runs a test's action until the judge reaches a verdict.
     async fn judged(
         &self,
         case: &TestCase,
@@ -181,19 +182,24 @@ impl Attempts {
             let output = self.last_step(case, spec, may_be_cached, watch).await?;
             may_be_cached = false;
             let judgement = judging.judge(&output, &RegexCache::default());
-            // The cache has whatever the wrapper reported, failures too, because the wrapper always exits with 0. Only a
-            // pass saves a run. Anything else from the cache is forgotten, and the test really runs.
-            if output.cached && !judgement.as_ref().is_some_and(|it| is_pass(case, it)) {
+            // The wrapper always exits with code 0, so the cache also holds failures. Only a cached
+            // pass is accepted; anything else is discarded and the test is executed.
+            if output.cached
+                && !judgement
+                    .as_ref()
+                    .is_some_and(|judgement| is_pass(case, judgement))
+            {
                 judging = Judging::new(&case.judge, expected);
                 continue;
             }
-            // Without a judgement the test runs once more, as tests of predictable builds do.
+            // Without a judgement, run the test again, as tests on predictable builds require.
             if let Some(judgement) = judgement {
                 break (output, judgement);
             }
         };
         output.subtests = judging.subtests;
-        // What the judge has missed may be in the part of the output that the wrapper had to cut.
+        // If the wrapper truncated the output, the judge may have missed something in the part that
+        // was cut, so the judgement is unreliable.
         let may_have_missed = judgement.outcome == Outcome::Fail || output.subtests.is_some();
         if may_have_missed && output.stdout.cut() + output.stderr.cut() > 0 {
             let limit = STREAM_LIMIT >> 20;
@@ -214,7 +220,8 @@ impl Attempts {
         Ok(evidence.complete(output, judgement))
     }
 
-    /// Returns the output of a test's own command. A setup command that fails is the fault of the place, as on a peer.
+    /// Returns the output of the test's main command. As on a peer, a failed setup command is an
+    /// executor error.
     async fn last_step(
         &self,
         case: &TestCase,
@@ -234,7 +241,8 @@ impl Attempts {
         }
     }
 
-    /// Returns the number of the last step that ran, and its output with the paths of this machine.
+    /// Returns the index of the last step that ran, and its output with paths rewritten to this
+    /// machine's.
     async fn output(
         &self,
         spec: &ActionSpec,

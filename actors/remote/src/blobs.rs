@@ -1,4 +1,5 @@
-//! Uploads and downloads: small blobs in batches, large ones by ByteStream, both compressed where the server offers it.
+//! Blob uploads and downloads. Small blobs are batched and large ones use ByteStream; both are
+//! compressed if the server supports it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::Write;
@@ -18,20 +19,20 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
 
-use crate::error::{REQUEST_TIMEOUT, RemoteError, check, patiently};
+use crate::error::{REQUEST_TIMEOUT, RemoteError, check, with_retries};
 use crate::hashing::{CheckedFile, HashFunction};
-use crate::server::{MAX_ANSWER, Server, uuid};
+use crate::server::{MAX_RESPONSE, Server, uuid};
 
-/// The maximum number of digests in one question: 4 MiB hold 25,000 of the longest.
-const MAX_ASKED: usize = 10_000;
-/// The number of requests that are under way at a time.
-const AT_ONCE: usize = 4;
-/// The bytes that each entry of a batch needs besides its content.
+/// The maximum number of digests per FindMissingBlobs request. 4 MiB holds 25,000 of the longest.
+const MAX_DIGESTS_PER_QUERY: usize = 10_000;
+/// The maximum number of concurrent requests.
+const MAX_CONCURRENT: usize = 4;
+/// The size of a batch entry in bytes, excluding its content.
 const OVERHEAD: usize = 160;
-/// The number of bytes in one message of ByteStream.
+/// The size of one ByteStream message in bytes.
 const PIECE: usize = 1 << 20;
-/// The slowest transfer that is waited for, in bytes per second.
-const SLOWEST: u64 = 10_000;
+/// The slowest transfer rate that does not time out, in bytes per second.
+const MIN_RATE: u64 = 10_000;
 
 /// Where the content of a blob is.
 #[derive(Clone)]
@@ -41,16 +42,16 @@ pub enum Content {
     File(OwnDigest, Source),
 }
 
-/// Blobs by their hashes.
+/// A set of blobs, keyed by hash.
 #[derive(Clone, Default)]
 pub struct BlobSet(BTreeMap<String, (Digest, Arc<Content>)>);
 
-/// Is told the bytes of each part that was sent: on the wire, and of content.
+/// Called for each uploaded part with its size on the wire and its uncompressed size, in bytes.
 pub type Progress<'a> = &'a dyn Fn(u64, u64);
 
 impl BlobSet {
     pub fn insert(&mut self, digest: Digest, content: Content) -> Digest {
-        // Every server has the empty blob.
+        // Every server has the empty blob, so it never needs to be uploaded.
         if digest.size_bytes > 0 {
             self.0
                 .insert(digest.hash.clone(), (digest.clone(), Arc::new(content)));
@@ -73,16 +74,16 @@ fn size(digest: &Digest) -> usize {
     usize::try_from(digest.size_bytes).unwrap_or(usize::MAX)
 }
 
-/// The time for a request with this many bytes.
-fn time_for(bytes: usize) -> Duration {
-    REQUEST_TIMEOUT + Duration::from_secs(bytes as u64 / SLOWEST)
+/// Returns the timeout for a request that transfers this many bytes.
+fn timeout_for(bytes: usize) -> Duration {
+    REQUEST_TIMEOUT + Duration::from_secs(bytes as u64 / MIN_RATE)
 }
 
 fn failed(error: impl ToString) -> RemoteError {
     RemoteError::Failed(error.to_string())
 }
 
-/// The content of a blob, piece by piece.
+/// A reader that yields a blob's content in chunks.
 enum Pieces<'a> {
     Bytes(&'a [u8]),
     File(Box<CheckedFile>),
@@ -117,10 +118,10 @@ impl<'a> Pieces<'a> {
 impl Server {
     fn storage(&self) -> ContentAddressableStorageClient<Channel> {
         ContentAddressableStorageClient::new(self.channel.clone())
-            .max_decoding_message_size(MAX_ANSWER)
+            .max_decoding_message_size(MAX_RESPONSE)
     }
 
-    /// Returns the name of a blob for ByteStream. `between` comes after the instance.
+    /// Returns a blob's ByteStream resource name. `between` is inserted after the instance name.
     fn resource(&self, between: &str, digest: &Digest) -> String {
         let kind = if self.compresses_streams {
             "compressed-blobs/zstd"
@@ -135,7 +136,8 @@ impl Server {
         name.trim_start_matches('/').into()
     }
 
-    /// Sorts items into batches, each of which fits into one request, and those that fit into none.
+    /// Splits items into batches that each fit in one request. Also returns the items that are too
+    /// large for any batch.
     fn batches<T>(
         &self,
         items: impl Iterator<Item = T>,
@@ -161,7 +163,7 @@ impl Server {
         (batches, large)
     }
 
-    /// Returns those of the blobs that the server lacks.
+    /// Returns the subset of `blobs` that the server is missing.
     pub async fn missing(&self, blobs: &BlobSet) -> Result<BlobSet, RemoteError> {
         let all: Vec<Digest> = blobs.0.values().map(|(digest, _)| digest.clone()).collect();
         let ask = async |digests: &[Digest]| {
@@ -177,9 +179,12 @@ impl Server {
                 .into_inner()
                 .missing_blob_digests)
         };
-        let answers = stream::iter(all.chunks(MAX_ASKED))
-            .map(|some| patiently(REQUEST_TIMEOUT, || ask(some)));
-        let missing: Vec<Digest> = answers.buffer_unordered(AT_ONCE).try_concat().await?;
+        let answers = stream::iter(all.chunks(MAX_DIGESTS_PER_QUERY))
+            .map(|some| with_retries(REQUEST_TIMEOUT, || ask(some)));
+        let missing: Vec<Digest> = answers
+            .buffer_unordered(MAX_CONCURRENT)
+            .try_concat()
+            .await?;
         let missing: HashSet<String> = missing.into_iter().map(|digest| digest.hash).collect();
         let mut lacking = blobs.clone();
         lacking.0.retain(|hash, _| missing.contains(hash));
@@ -189,21 +194,22 @@ impl Server {
     /// Sends blobs, several requests at a time.
     pub async fn upload(&self, blobs: &BlobSet, progress: Progress<'_>) -> Result<(), RemoteError> {
         let (batches, large) = self.batches(blobs.0.values(), |(digest, _)| size(digest));
-        let batches = stream::iter(&batches)
-            .map(Ok)
-            .try_for_each_concurrent(AT_ONCE, |batch| {
-                patiently(time_for(self.batch), move || {
-                    self.upload_batch(batch, progress)
-                })
-            });
-        let large =
-            stream::iter(large)
+        let batches =
+            stream::iter(&batches)
                 .map(Ok)
-                .try_for_each_concurrent(AT_ONCE, |(digest, content)| {
-                    patiently(time_for(size(digest)), move || {
-                        self.write(digest, content, progress)
+                .try_for_each_concurrent(MAX_CONCURRENT, |batch| {
+                    with_retries(timeout_for(self.batch), move || {
+                        self.upload_batch(batch, progress)
                     })
                 });
+        let large = stream::iter(large).map(Ok).try_for_each_concurrent(
+            MAX_CONCURRENT,
+            |(digest, content)| {
+                with_retries(timeout_for(size(digest)), move || {
+                    self.write(digest, content, progress)
+                })
+            },
+        );
         tokio::try_join!(batches, large)?;
         Ok(())
     }
@@ -264,7 +270,8 @@ impl Server {
         content: &Content,
         progress: Progress<'_>,
     ) -> Result<(), RemoteError> {
-        // tonic takes the pieces as a stream that cannot fail or borrow, so they reach it through a channel.
+        // tonic requires a stream that neither fails nor borrows, so feed it the chunks through a
+        // channel.
         let (to_server, mut pieces) = mpsc::channel(1);
         let request = self.request(stream::poll_fn(move |context| pieces.poll_recv(context)));
         let mut client = ByteStreamClient::new(self.channel.clone());
@@ -277,7 +284,8 @@ impl Server {
         }
     }
 
-    /// Cuts a blob into the requests of ByteStream. If they are compressed, they form one zstd frame together.
+    /// Splits a blob into ByteStream requests. If compressed, they form a single zstd frame
+    /// together.
     async fn feed(
         &self,
         digest: &Digest,
@@ -310,7 +318,8 @@ impl Server {
                 finish_write: left == 0,
                 data,
             };
-            // A server that has the blob by now answers early.
+            // The server responds early if it already has the blob, so a closed channel is not an
+            // error.
             if to_server.send(request).await.is_err() {
                 break;
             }
@@ -320,20 +329,22 @@ impl Server {
         Ok(())
     }
 
-    /// Returns the content of blobs, in their order, after checking it against their digests.
+    /// Downloads blobs, verifies them against their digests, and returns them in the same order.
     pub async fn download(&self, digests: &[Digest]) -> Result<Vec<Vec<u8>>, RemoteError> {
-        let (batches, large) = self
-            .batches(digests.iter().filter(|it| it.size_bytes > 0), |digest| {
-                size(digest)
-            });
+        let (batches, large) = self.batches(
+            digests.iter().filter(|digest| digest.size_bytes > 0),
+            |digest| size(digest),
+        );
         let mut found = Vec::new();
         for batch in batches {
-            found.extend(patiently(time_for(self.batch), || self.download_batch(&batch)).await?);
+            found.extend(
+                with_retries(timeout_for(self.batch), || self.download_batch(&batch)).await?,
+            );
         }
         for digest in large {
-            found.push(patiently(time_for(size(digest)), || self.read(digest)).await?);
+            found.push(with_retries(timeout_for(size(digest)), || self.read(digest)).await?);
         }
-        // The server may answer in any order, so each blob is recognised by its content.
+        // The server may respond in any order, so each blob is identified by its content.
         let found: Vec<_> = found
             .into_iter()
             .chain([Vec::new()])
@@ -344,7 +355,7 @@ impl Server {
                 .iter()
                 .find(|(real, _)| real == digest)
                 .map(|(_, bytes)| bytes.clone());
-            bytes.ok_or_else(|| failed("it has sent an output that does not match its digest"))
+            bytes.ok_or_else(|| failed("it sent an output that does not match its digest"))
         };
         digests.iter().map(content).collect()
     }
@@ -388,13 +399,13 @@ impl Server {
             read_limit: 0,
         };
         let mut client =
-            ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+            ByteStreamClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
         let mut pieces = client.read(self.request(request)).await?.into_inner();
         let mut bytes = Vec::new();
         while let Some(piece) = pieces.message().await? {
             bytes.extend(piece.data);
             if bytes.len() > size(digest).saturating_mul(2) {
-                return Err(failed("it has sent more than a blob has"));
+                return Err(failed("it sent more data than the blob's size"));
             }
         }
         if self.compresses_streams {

@@ -1,4 +1,4 @@
-//! Why the server, or one action, has failed, and which failures are worth another attempt.
+//! Errors from the server or from a single action, and the policy for retrying them.
 
 use std::error::Error;
 use std::time::Duration;
@@ -9,26 +9,28 @@ use flotilla_store::inputs::SendError;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-/// How long a request is repeated while the server is unavailable. After that, its tests run elsewhere.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// The first pause between two attempts; each further one is twice as long.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// The maximum time for a request with at most a few MiB.
+/// How long a request is retried while the server is unavailable. After that, the server's tests
+/// run elsewhere.
+const RETRY_PERIOD: Duration = Duration::from_secs(5);
+/// The delay before the first retry. It doubles with each retry.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+/// The timeout for a request of up to a few MiB.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Why the server, or one action, has failed. Each text reads well after the server's name and a colon.
+/// Why the server, or one action, failed. Each message reads well after the server's name and a
+/// colon.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub enum RemoteError {
-    /// The server does not answer, and may come back.
+    /// The server is not responding, but may recover.
     Unavailable(String),
-    /// The server will not work for this client.
+    /// The server is permanently unusable for this client.
     Refused(String),
     /// The server lacks a blob or an operation.
     Missing(String),
     /// This request has failed; others may succeed.
     Failed(String),
-    /// The server has done its part, but the program of an action does not start on its worker.
+    /// The server executed the action, but its program failed to start on the worker.
     Unstarted(String),
     /// An input has changed since the scan.
     Outdated(String),
@@ -36,7 +38,7 @@ pub enum RemoteError {
 
 impl From<Status> for RemoteError {
     fn from(status: Status) -> Self {
-        // An error with a cause is one of the connection, whatever its code is.
+        // A status with a source error is a connection failure, regardless of its code.
         if let Some(first) = status.source() {
             return Self::Unavailable(format!("connection lost: {}", root_cause(first)));
         }
@@ -48,13 +50,15 @@ impl From<Status> for RemoteError {
         let text = text.trim_end_matches(": ");
         match status.code() {
             Code::Unavailable | Code::ResourceExhausted | Code::Aborted | Code::Cancelled => {
-                Self::Unavailable(format!("it says {text}"))
+                Self::Unavailable(format!("it returned {text}"))
             }
             Code::Unauthenticated | Code::PermissionDenied => Self::Refused(format!(
-                "it refuses the credentials (remote.headers, remote.certificate): {text}"
+                "it rejected the credentials (remote.headers, remote.certificate): {text}"
             )),
-            Code::NotFound | Code::FailedPrecondition => Self::Missing(format!("it says {text}")),
-            _ => Self::Failed(format!("it says {text}")),
+            Code::NotFound | Code::FailedPrecondition => {
+                Self::Missing(format!("it returned {text}"))
+            }
+            _ => Self::Failed(format!("it returned {text}")),
         }
     }
 }
@@ -65,7 +69,7 @@ impl From<SendError> for RemoteError {
     }
 }
 
-/// Returns the text of the innermost cause: the outer ones only say "transport error".
+/// Returns the message of the innermost cause, since the outer ones are just "transport error".
 pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     let last = std::iter::successors(Some(error), |&error| error.source())
         .last()
@@ -73,7 +77,7 @@ pub fn root_cause(error: &(dyn Error + 'static)) -> String {
     untrusted_text(last.to_string(), LONG)
 }
 
-/// Checks a status within a message.
+/// Converts a status embedded in a response into a result.
 pub fn check(status: Option<rpc::Status>) -> Result<(), RemoteError> {
     match status {
         None | Some(rpc::Status { code: 0, .. }) => Ok(()),
@@ -81,15 +85,15 @@ pub fn check(status: Option<rpc::Status>) -> Result<(), RemoteError> {
     }
 }
 
-/// The pauses while the server is unavailable.
+/// Exponential backoff for retries while the server is unavailable.
 #[derive(Default)]
 pub struct Backoff(Option<(Instant, Duration)>);
 
 impl Backoff {
-    /// Pauses if another attempt is worthwhile after this error, and otherwise returns it.
+    /// Sleeps if `error` is worth retrying, and returns it otherwise.
     pub async fn after(&mut self, error: RemoteError) -> Result<(), RemoteError> {
-        let (since, pause) = self.0.get_or_insert((Instant::now(), FIRST_PAUSE));
-        if !matches!(error, RemoteError::Unavailable(_)) || since.elapsed() > PATIENCE {
+        let (since, pause) = self.0.get_or_insert((Instant::now(), INITIAL_BACKOFF));
+        if !matches!(error, RemoteError::Unavailable(_)) || since.elapsed() > RETRY_PERIOD {
             return Err(error);
         }
         log::debug!("trying again in {pause:?}: {error}");
@@ -99,8 +103,9 @@ impl Backoff {
     }
 }
 
-/// Makes a request, again and again while the server is unavailable. Each attempt has the time `limit`.
-pub async fn patiently<T, F: Future<Output = Result<T, RemoteError>>>(
+/// Makes a request, retrying with backoff while the server is unavailable. Each attempt times out
+/// after `limit`.
+pub async fn with_retries<T, F: Future<Output = Result<T, RemoteError>>>(
     limit: Duration,
     mut request: impl FnMut() -> F,
 ) -> Result<T, RemoteError> {
@@ -111,7 +116,7 @@ pub async fn patiently<T, F: Future<Output = Result<T, RemoteError>>>(
             Ok(Err(error)) => backoff.after(error).await?,
             Err(_) => {
                 return Err(RemoteError::Unavailable(format!(
-                    "no answer in {} s",
+                    "no response within {} s",
                     limit.as_secs()
                 )));
             }

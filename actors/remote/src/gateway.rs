@@ -1,4 +1,4 @@
-//! The conversation with the run: the peer's part of the Work protocol.
+//! Talks to the run by implementing the peer side of the Work protocol.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use flotilla_cluster::launch::{own_platform, program_for};
 use flotilla_cluster::proxy::{Gateway, GatewayError, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::Engine;
-use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, RemoteLease, WorkMessage};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::{Builder, Runtime};
@@ -23,10 +23,10 @@ use crate::planning::Planner;
 use crate::server::{Server, Watch};
 use crate::{CacheUse, RemoteSettings};
 
-/// After this time the user is told that the first action still waits.
-const SILENT: Duration = Duration::from_secs(10);
+/// How long the first action may be queued before the user is notified.
+const QUEUED_NOTICE_DELAY: Duration = Duration::from_secs(10);
 
-/// A server of the Remote Execution API as a peer of a run.
+/// Presents a Remote Execution API server to a run as a peer.
 #[derive(Debug)]
 pub struct RemoteGateway(Arc<RemoteSettings>);
 
@@ -52,7 +52,7 @@ impl Gateway for RemoteGateway {
             let events = job.events.clone();
             let result = runtime().and_then(|runtime| {
                 let result = runtime.block_on(serve(Arc::clone(&self.0), job));
-                // A thread of the runtime may still be hashing, which the end of the run does not wait for.
+                // A runtime thread may still be hashing; don't make the end of the run wait for it.
                 runtime.shutdown_background();
                 result
             });
@@ -81,7 +81,8 @@ impl Gateway for RemoteGateway {
     }
 }
 
-/// Returns the build of `runner` for the server's workers, which are taken to be of the engine's platform.
+/// Returns the build of `runner` for the server's workers, which are assumed to have the engine's
+/// platform.
 fn worker_program(settings: &RemoteSettings, engine: &Engine) -> Result<PathBuf, RemoteError> {
     let platform = match engine {
         Engine::Native(native) if native.arch != std::env::consts::ARCH => {
@@ -101,7 +102,8 @@ fn worker_program(settings: &RemoteSettings, engine: &Engine) -> Result<PathBuf,
     })
 }
 
-/// Serves one job: sends the inputs, tries the engines, and answers leases until the run is done.
+/// Serves one job: uploads the inputs, probes the engines, and answers leases until the run is
+/// done.
 async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), RemoteError> {
     let GatewayJob {
         tree,
@@ -116,7 +118,7 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         let _ = events.send(GatewayEvent::Up {
             slots: settings.jobs.get().into(),
         });
-        let _ = events.send(GatewayEvent::Said(WorkMessage::Queue { ahead: 0 }));
+        let _ = events.send(GatewayEvent::Received(WorkMessage::Queue { ahead: 0 }));
         Actions::prepare(server, Arc::clone(&settings), tree, program, events.clone()).await
     };
     let actions = tokio::select! {
@@ -127,15 +129,16 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     planner.identifies_attempts = settings.cache == CacheUse::Off;
     let attempts = Attempts::new(actions, planner);
 
-    // A server queues an action for ever if no worker matches its platform. That cannot be told from a busy server, so
-    // the probe goes on waiting, and the user is told once.
+    // A server queues an action forever if no worker matches its platform. That is
+    // indistinguishable from a busy server, so the probe keeps waiting and the user is notified
+    // once.
     let is_taken = Cell::new(false);
     let taken = || is_taken.set(true);
     let probed = cancellable(&attempts, until_done(&mut orders), &taken, async |watch| {
         attempts.probe(watch).await
     });
     let explain = async {
-        tokio::time::sleep(SILENT).await;
+        tokio::time::sleep(QUEUED_NOTICE_DELAY).await;
         if !is_taken.get() {
             let text = "has not started the first action: its workers may be busy, or none matches remote.platform";
             let _ = events.send(GatewayEvent::Notice(text.into()));
@@ -147,10 +150,10 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         never = explain => never,
     };
     if probed.is_none() {
-        // The run has ended meanwhile.
+        // The run finished in the meantime.
         return Ok(());
     }
-    let _ = events.send(GatewayEvent::Said(WorkMessage::Ready {
+    let _ = events.send(GatewayEvent::Received(WorkMessage::Ready {
         credit: settings.jobs.get().into(),
     }));
     serve_leases(&attempts, &mut orders, &events).await;
@@ -195,7 +198,7 @@ async fn serve_leases(
             },
         }
     };
-    // The run must not take the withdrawals below for answers.
+    // Report the failure first, so that the run does not mistake the withdrawals below for results.
     if let Err(error) = &result {
         let _ = events.send(last_event(error));
     }
@@ -214,7 +217,7 @@ fn last_event(error: &RemoteError) -> GatewayEvent {
     }
 }
 
-/// Answers one lease, and returns its number.
+/// Answers one lease, and returns its ID.
 async fn serve_lease(
     attempts: &Attempts,
     RemoteLease {
@@ -225,8 +228,8 @@ async fn serve_lease(
     withdrawn: oneshot::Receiver<()>,
     events: &UnboundedSender<GatewayEvent>,
 ) -> Result<u64, RemoteError> {
-    let tell = |news| {
-        let _ = events.send(GatewayEvent::Said(WorkMessage::News(vec![news])));
+    let report = |update| {
+        let _ = events.send(GatewayEvent::Received(WorkMessage::News(vec![update])));
     };
     let arrived = Instant::now();
     let queued = Cell::new(None);
@@ -234,7 +237,7 @@ async fn serve_lease(
     let executing = || {
         if queued.get().is_none() {
             queued.set(Some(arrived.elapsed()));
-            tell(RemoteNews::Started {
+            report(LeaseUpdate::Started {
                 lease,
                 name: name.clone(),
             });
@@ -245,14 +248,15 @@ async fn serve_lease(
         .await?
         .unwrap_or(RemoteEnding::Withdrawn);
     let mut queued = queued.get();
-    // Servers need not report every stage.
+    // Servers need not report every stage, so the start of the test may have to be inferred from
+    // its result.
     if queued.is_none()
         && let RemoteEnding::Judged(run) = &ending
     {
         executing();
         queued = Some(arrived.elapsed().saturating_sub(run.output.duration));
     }
-    tell(RemoteNews::Finished {
+    report(LeaseUpdate::Finished {
         lease,
         ending,
         queued: queued.unwrap_or_default(),
@@ -260,7 +264,8 @@ async fn serve_lease(
     Ok(lease)
 }
 
-/// Does some work unless `stop` comes first. An operation that it leaves unfinished is cancelled.
+/// Runs `work` until it finishes or `stop` resolves, then cancels any operation that it left
+/// unfinished.
 async fn cancellable<T>(
     attempts: &Attempts,
     stop: impl Future,

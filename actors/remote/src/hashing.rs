@@ -1,4 +1,4 @@
-//! The server's digest function, and the cache of what it makes of files.
+//! The server's digest function, and a cache of the file digests computed with it.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,17 +15,19 @@ use sha2::digest::DynDigest;
 
 use crate::error::RemoteError;
 
-/// The cache has a line for each file: its own digest, a space, and the server's hash.
+/// Identifies the cache format: one line per file, with our digest, a space, and the server's hash.
 const MAGIC: checksummed::Magic = *b"FLHASH\0\x01";
-/// The cache starts again with the current files when it has this many entries besides them.
+/// The cache is reset to the current files once it holds this many more entries than there are
+/// files.
 const MAX_OTHERS: usize = 200_000;
 
-/// A digest function that this client has.
+/// A digest function that this client supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashFunction(pub Value);
 
 impl HashFunction {
-    /// All of them, the preferred one first: files need no second reading for BLAKE3.
+    /// All supported functions, in order of preference. BLAKE3 is first because it avoids reading
+    /// the files again.
     pub const ALL: [Self; 4] = [
         Self(Value::Blake3),
         Self(Value::Sha256),
@@ -33,7 +35,7 @@ impl HashFunction {
         Self(Value::Sha512),
     ];
 
-    /// `None` for BLAKE3.
+    /// Returns a hasher for this function, or `None` for BLAKE3.
     fn hasher(self) -> Option<Box<dyn DynDigest>> {
         match self.0 {
             Value::Sha256 => Some(Box::new(sha2::Sha256::default())),
@@ -57,7 +59,8 @@ impl HashFunction {
         }
     }
 
-    /// Returns the last parts of a blob's name for ByteStream. The older functions are told by the length of the hash.
+    /// Returns the last segments of a blob's ByteStream resource name. The SHA-2 functions are
+    /// omitted from it, because servers infer them from the hash length.
     pub fn resource(self, digest: &Digest) -> String {
         let function = if self.0 == Value::Blake3 {
             "blake3/"
@@ -67,14 +70,15 @@ impl HashFunction {
         format!("{function}{}/{}", digest.hash, digest.size_bytes)
     }
 
-    /// Returns the digests of files by their own ones. Blocks, and uses all cores. Only those files are read that the cache
-    /// in `dir` lacks.
+    /// Returns the server's digest of each file, keyed by our digest. Blocks, and uses all cores.
+    /// Only reads files that are missing from the cache in `dir`.
     pub fn digest_files(
         self,
         files: &BTreeMap<OwnDigest, Source>,
         dir: Option<&Path>,
     ) -> Result<BTreeMap<OwnDigest, Digest>, RemoteError> {
-        // The cache goes by content, so it is never out of date. BLAKE3 needs none, because our own digests are BLAKE3.
+        // The cache is keyed by content, so it is never stale. BLAKE3 needs no cache, because our
+        // digests are already BLAKE3.
         let cache = match dir {
             Some(dir) if self.0 != Value::Blake3 => {
                 Some(dir.join(self.0.as_str_name().to_lowercase()))
@@ -115,7 +119,8 @@ impl HashFunction {
         Ok(digests)
     }
 
-    /// Returns the server's hashes in a cache, by our own digests. A cache that is missing or damaged has none.
+    /// Loads the cached server hashes, keyed by our digests. A missing or damaged cache is treated
+    /// as empty.
     fn load(self, path: &Path) -> BTreeMap<String, String> {
         let body = checksummed::read(path, &MAGIC).unwrap_or_default();
         let length = self.digest(b"").hash.len();
@@ -146,7 +151,7 @@ impl HashFunction {
 
 fn hexadecimal(mut hasher: Box<dyn DynDigest>) -> String {
     let mut bytes = vec![0; hasher.output_size()];
-    // This fails only for a buffer of another size.
+    // This only fails if the buffer has the wrong size.
     let _ = hasher.finalize_into_reset(&mut bytes);
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -158,7 +163,7 @@ fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
     Ok(())
 }
 
-/// A file that yields its last piece only if its content is what was scanned.
+/// A file reader that fails on the last chunk if the content has changed since the scan.
 pub struct CheckedFile {
     file: File,
     path: PathBuf,

@@ -1,4 +1,5 @@
-//! Runs tests as actions of the Remote Execution API, version 2. To a run, [`RemoteGateway`] is one more peer.
+//! Runs tests as actions on a Remote Execution API (v2) server. To a run, [`RemoteGateway`] is just
+//! another peer.
 //!
 //! ```text
 //!  PeerProxy ──Assign──▶ gateway ──▶ attempt ──Plan──▶ action ──Execute──▶ server ──▶ wrapper ──▶ test
@@ -6,12 +7,14 @@
 //!      └─────────────News──────────────┘  └────────────── report, stdout, stderr ────────┘
 //! ```
 //!
-//! Tests are judged here, by the same judges as everywhere. Whatever goes wrong at the server is never a verdict.
+//! Tests are judged locally, by the usual judges. A server-side problem never becomes a test's
+//! verdict.
 //!
-//! To follow a test, begin in `gateway`, which speaks the peer's part of the Work protocol on a thread of its own. For
-//! each lease, `attempt` has `planning` turn the case into a plan, and `action` packs that plan with the tree and with
-//! `runner` into an action. `server` and `blobs` make the calls. On the server's worker, the [`wrapper`] carries out the
-//! plan and writes a report, which `attempt` judges.
+//! To trace a test through the code, start in `gateway`, which implements the peer side of the Work
+//! protocol on a dedicated thread. For each lease, `attempt` calls `planning` to turn the case into
+//! a plan, and `action` packages the plan, the tree and `runner` as an action. `server` and `blobs`
+//! make the RPCs. On the server's worker, the [`wrapper`] executes the plan and writes a report,
+//! which `attempt` judges.
 
 mod action;
 mod attempt;
@@ -36,45 +39,47 @@ pub use gateway::RemoteGateway;
 pub struct RemoteSettings {
     /// `HOST[:PORT]`.
     pub authority: String,
-    /// Whether the connection has TLS.
+    /// Whether the connection uses TLS.
     pub tls: bool,
     /// The name of the instance; may be empty.
     pub instance: String,
     /// Sent with every request.
     pub headers: BTreeMap<String, String>,
-    /// A PEM file with the authorities to trust instead of the system's.
+    /// A PEM file with the certificate authorities to trust instead of the system's.
     pub ca: Option<PathBuf>,
     /// The PEM files of the client's certificate and key.
     pub identity: Option<(PathBuf, PathBuf)>,
     /// The properties that a worker must have.
     pub platform: BTreeMap<String, String>,
-    /// The priority of the actions. 0 is the default; on most servers, lower is sooner.
+    /// The priority of the actions. 0 is the default; on most servers, lower values run sooner.
     pub priority: i32,
     /// The number of actions in flight.
     pub jobs: NonZeroU16,
     /// How the action cache is used.
     pub cache: CacheUse,
-    /// The directory that keeps the server's digests of files between runs.
+    /// The directory in which the server's file digests are cached between runs.
     pub digests: Option<PathBuf>,
-    /// The command of the built-in shell. Its program is this one, which is also the [`wrapper`] of each action.
+    /// The command of the built-in shell. Its executable is the current one, which is also each
+    /// action's [`wrapper`].
     pub builtin: Vec<OsString>,
-    /// The directory with builds of this program that take precedence over it (`launch.worker-binaries`).
+    /// A directory of builds of this program to use in preference to the current one
+    /// (`launch.worker-binaries`).
     pub binaries: Option<PathBuf>,
 }
 
 /// How the action cache is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CacheUse {
-    /// Every test runs, and no result is kept.
+    /// Every test runs, and no results are cached.
     Off,
-    /// A test that has passed with the same digests does not run again, but no result is kept.
+    /// Tests that passed with the same digests are not rerun, but new results are not cached.
     Read,
-    /// A test that has passed with the same digests does not run again, and results are kept.
+    /// Tests that passed with the same digests are not rerun, and new results are cached.
     On,
 }
 
 impl fmt::Debug for RemoteSettings {
-    /// Leaves out the headers, which have secrets.
+    /// Omits the headers, which contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.authority, self.instance)
     }

@@ -1,4 +1,4 @@
-//! From a test case to what its action needs.
+//! Converts a test case into the plan and generated files for its action.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,10 +14,10 @@ use flotilla_messages::recipe::harness_path;
 use flotilla_os::ReadRoot;
 
 use crate::action::{ActionSpec, RUNNER, TREE};
-use crate::wrapper::{MADE, Plan, ROOT, Report, Step, TMP};
+use crate::wrapper::{GENERATED, Plan, ROOT, Report, Step, TMP};
 
-/// The time limit of a probe.
-const PROBE_TIME: Duration = Duration::from_secs(60);
+/// The timeout for a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A part of a test's file cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -27,17 +27,18 @@ pub struct AssembleError {
     source: io::Error,
 }
 
-/// What all actions of a job share.
+/// The context shared by all of a job's actions.
 pub struct Planner {
     pub packet: WorkPacket,
     /// The root of the tree on this machine.
     pub root: ReadRoot,
-    /// The root of the tree, as plans name it.
+    /// The root of the tree as it appears in plans.
     tree: PathBuf,
-    /// The command of the built-in shell there.
+    /// The command of the built-in shell on the worker.
     builtin: Vec<OsString>,
     env: BTreeMap<String, String>,
-    /// Whether tests get the variables that identify their attempt. These would be part of an action's key in a cache.
+    /// Whether tests receive the environment variables that identify their attempt. These become
+    /// part of the action's cache key, so they are only set when the cache is off.
     pub identifies_attempts: bool,
 }
 
@@ -74,7 +75,7 @@ impl Planner {
         }
     }
 
-    /// Returns the commands that show whether the engines run there at all.
+    /// Returns the commands that check whether the engines can run on the workers at all.
     pub fn probes(&self) -> Vec<Vec<String>> {
         let Engine::Native(native) = &self.packet.engine else {
             return vec![vec![text(Path::new(ROOT).join(RUNNER)), "--version".into()]];
@@ -86,7 +87,7 @@ impl Planner {
             .collect()
     }
 
-    /// Returns what the engines that are scripts must answer.
+    /// Returns the fingerprints that script-based engines must match.
     pub fn fingerprints(&self) -> &[EngineFingerprint] {
         match &self.packet.engine {
             Engine::Native(native) => &native.fingerprints,
@@ -94,18 +95,18 @@ impl Planner {
         }
     }
 
-    /// Returns a command whose first word is a path below the root, as an action has it.
+    /// Resolves a command whose program is relative to the root, for use inside an action.
     pub fn in_tree(&self, words: &[String]) -> Vec<String> {
         let argv = resolve_command(&self.tree, words);
         argv.into_iter().map(text).collect()
     }
 
-    /// Returns the action of one of these commands.
+    /// Returns the action for a probe command.
     pub fn probe(&self, argv: Vec<String>) -> ActionSpec {
         let step = Step {
             argv,
             env: self.env.clone(),
-            timeout: PROBE_TIME,
+            timeout: PROBE_TIMEOUT,
             ..Step::default()
         };
         let plan = Plan {
@@ -119,12 +120,14 @@ impl Planner {
         }
     }
 
-    /// Returns the action of a test. Its setup command is the first step: no action sees what another one has done.
+    /// Returns the action for a test. Its setup command runs as the first step, because actions
+    /// cannot see each other's effects.
     pub fn test(&self, case: &TestCase) -> Result<ActionSpec, AssembleError> {
         let mut made = BTreeMap::new();
         let mut links = Vec::new();
         if let Some(recipe) = &case.recipe {
-            // The file names its parts by their paths in the action, but they are read from this machine.
+            // The generated file refers to its parts by their paths in the action, but they are
+            // read from this machine.
             let here = |path: &Path| match path.strip_prefix(&self.tree) {
                 Ok(inside) => self.root.join(inside),
                 Err(_) => path.into(),
@@ -186,7 +189,7 @@ impl Planner {
         env
     }
 
-    /// Returns which paths of an action become which of this machine, as on a peer.
+    /// Returns the mapping from an action's paths to this machine's, as a peer would apply it.
     pub fn paths(&self, report: &Report) -> ClientPaths {
         let elsewhere = match &self.packet.engine {
             Engine::Native(native) => &native.elsewhere[..],
@@ -201,7 +204,7 @@ impl Planner {
     }
 }
 
-/// Returns the path of the file that was made for a test, below this directory for temporary files.
+/// Returns the path of a test's generated file, under the temporary directory `tmp`.
 pub fn compiled(tmp: &str) -> PathBuf {
-    Path::new(tmp).join(MADE).join(COMPILED_NAME)
+    Path::new(tmp).join(GENERATED).join(COMPILED_NAME)
 }

@@ -1,4 +1,5 @@
-//! The connection to a server, what the server offers, and the executions of actions, which outlast broken connections.
+//! The connection to a server: negotiates capabilities, and executes actions in a way that survives
+//! dropped connections.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -22,29 +23,32 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 use tonic::{Extensions, Request};
 
 use crate::RemoteSettings;
-use crate::error::{Backoff, REQUEST_TIMEOUT, RemoteError, check, patiently, root_cause};
+use crate::error::{Backoff, REQUEST_TIMEOUT, RemoteError, check, root_cause, with_retries};
 use crate::hashing::HashFunction;
 
-/// The maximum time for a connection, and for the first answer.
+/// The timeout for connecting, and for the first response.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// The time between two pings. Servers built on grpc-go hang up on clients that ping more often than every five minutes.
+/// The keep-alive interval. Servers built on grpc-go disconnect clients that ping more often than
+/// every five minutes.
 const KEEP_ALIVE: Duration = Duration::from_secs(310);
-/// The maximum size of a batch in bytes, whatever the server says: gRPC's usual limit of 4 MiB, less a margin.
+/// The maximum batch size in bytes, even if the server advertises more: gRPC's usual 4 MiB limit,
+/// less a margin.
 const MAX_BATCH: usize = 3 << 20;
-/// The maximum size of an answer in bytes.
-pub const MAX_ANSWER: usize = 64 << 20;
-/// How often an action is executed again because the server has forgotten its operation.
+/// The maximum size of a response in bytes.
+pub const MAX_RESPONSE: usize = 64 << 20;
+/// How many times an action is re-executed because the server lost its operation.
 const MAX_FORGOTTEN: u32 = 3;
-/// A stream that lasted this long was working: proxies end idle ones.
-const WORKING: Duration = Duration::from_secs(10);
-/// The maximum time for a cancellation.
+/// A stream that lasted this long is considered healthy even if it then broke, since proxies close
+/// idle streams.
+const HEALTHY_STREAM_AGE: Duration = Duration::from_secs(10);
+/// The timeout for a cancellation request.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What the owner of an execution learns while it goes on.
+/// Lets the caller observe an execution in progress.
 pub struct Watch<'a> {
     /// The name of the operation until it is done, for [`Server::cancel`].
     pub name: &'a RefCell<Option<String>>,
-    /// Called whenever the server says that a worker has the action.
+    /// Called whenever the server reports that a worker is executing the action.
     pub executing: &'a dyn Fn(),
 }
 
@@ -55,7 +59,7 @@ pub struct Server {
     pub function: HashFunction,
     /// The maximum size of a batch in bytes.
     pub batch: usize,
-    /// Whether ByteStream has zstd.
+    /// Whether ByteStream supports zstd.
     pub compresses_streams: bool,
     /// Whether batches may be uploaded with zstd.
     pub compresses_batches: bool,
@@ -63,7 +67,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// Connects, and asks for the server's capabilities.
+    /// Connects, and queries the server's capabilities.
     pub async fn connect(settings: &RemoteSettings) -> Result<Self, RemoteError> {
         let metadata = metadata(settings)?;
         let channel = endpoint(settings)?.connect().await;
@@ -86,9 +90,9 @@ impl Server {
                 .await?
                 .into_inner())
         };
-        let offered = patiently(CONNECT_TIMEOUT, ask).await.map_err(|error| match error {
+        let offered = with_retries(CONNECT_TIMEOUT, ask).await.map_err(|error| match error {
             RemoteError::Missing(why) | RemoteError::Failed(why) => RemoteError::Refused(format!(
-                "cannot ask for the capabilities of instance '{}' (grpc://HOST:PORT/INSTANCE): {why}",
+                "cannot query the capabilities of instance '{}' (grpc://HOST:PORT/INSTANCE): {why}",
                 server.instance
             )),
             RemoteError::Unavailable(why) if !settings.tls => {
@@ -100,7 +104,8 @@ impl Server {
         Ok(server)
     }
 
-    /// Chooses the digest function, the size of batches and the compression from what the server offers.
+    /// Chooses the digest function, the size of batches and the compression from what the server
+    /// offers.
     fn adopt(&mut self, offered: ServerCapabilities) -> Result<(), RemoteError> {
         if let Some(oldest) = offered.low_api_version.filter(|oldest| oldest.major > 2) {
             return Err(RemoteError::Refused(format!(
@@ -108,7 +113,10 @@ impl Server {
                 oldest.major
             )));
         }
-        let Some(execution) = offered.execution_capabilities.filter(|it| it.exec_enabled) else {
+        let Some(execution) = offered
+            .execution_capabilities
+            .filter(|execution| execution.exec_enabled)
+        else {
             return Err(RemoteError::Refused(
                 "it is only a cache: it does not execute actions".into(),
             ));
@@ -122,7 +130,7 @@ impl Server {
         self.function = HashFunction::ALL.into_iter().find(has).ok_or_else(|| {
             let name = execution.digest_function().as_str_name();
             RemoteError::Refused(format!(
-                "its digest function is {name}; runner has BLAKE3, SHA256, SHA384 and SHA512"
+                "its digest function is {name}; runner supports BLAKE3, SHA256, SHA384 and SHA512"
             ))
         })?;
         if let Ok(most @ 1..) = usize::try_from(cache.max_batch_total_size_bytes) {
@@ -156,12 +164,14 @@ impl Server {
                 }
                 Err(error) => error,
             };
-            // A stream that broke after a long time is no sign of a server that is down, so the patience begins anew.
-            if begun.elapsed() > WORKING {
+            // A stream that broke after a long time does not indicate an outage, so reset the
+            // backoff.
+            if begun.elapsed() > HEALTHY_STREAM_AGE {
                 backoff = Backoff::default();
             }
-            // If the operation has a name, what the server misses is the operation, and the next round starts a new one.
-            // Otherwise the server misses a blob, which the caller has to send.
+            // `Missing` has two meanings. If the operation has a name, the server has lost the
+            // operation, and the next iteration starts a new one. Otherwise the server lacks a
+            // blob, which the caller must upload.
             let has_name = watch.name.borrow().is_some();
             if matches!(error, RemoteError::Missing(_)) && has_name && forgotten < MAX_FORGOTTEN {
                 log::debug!("executing an action again, because the server has forgotten it");
@@ -173,7 +183,7 @@ impl Server {
         }
     }
 
-    /// Starts the operation, or returns to it. Returns its result.
+    /// Starts the operation or reattaches to it, and waits for its result.
     async fn follow(
         &self,
         request: &ExecuteRequest,
@@ -181,7 +191,7 @@ impl Server {
         backoff: &mut Backoff,
     ) -> Result<Option<operation::Result>, RemoteError> {
         let mut client =
-            ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+            ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
         let name = watch.name.borrow().clone();
         let stream = match name {
             Some(name) => {
@@ -202,21 +212,24 @@ impl Server {
             if done {
                 return Ok(result);
             }
-            // Proxies end streams at any time. A server that answers is there, and peer-timeout limits the wait for it.
+            // Proxies may close a stream at any time, so reset the backoff on every response: it
+            // shows that the server is alive. `peer-timeout` bounds the overall wait.
             *backoff = Backoff::default();
             watch.name.replace(Some(name));
             let metadata =
                 metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
-            if metadata.is_some_and(|it| it.stage() == execution_stage::Value::Executing) {
+            if metadata
+                .is_some_and(|metadata| metadata.stage() == execution_stage::Value::Executing)
+            {
                 (watch.executing)();
             }
         }
         Err(RemoteError::Unavailable(
-            "it keeps ending the stream of an operation before its result".into(),
+            "it keeps closing an operation's stream before sending the result".into(),
         ))
     }
 
-    /// Asks the server to stop an operation, which the server need not do.
+    /// Asks the server to cancel an operation. The server may ignore the request.
     pub async fn cancel(&self, name: String) {
         let mut client = OperationsClient::new(self.channel.clone());
         let answer = timeout(
@@ -237,14 +250,14 @@ impl Server {
                 digest_function: self.function.0.into(),
                 ..GetActionResultRequest::default()
             };
-            let mut client =
-                ActionCacheClient::new(self.channel.clone()).max_decoding_message_size(MAX_ANSWER);
+            let mut client = ActionCacheClient::new(self.channel.clone())
+                .max_decoding_message_size(MAX_RESPONSE);
             Ok(client
                 .get_action_result(self.request(request))
                 .await?
                 .into_inner())
         };
-        match patiently(REQUEST_TIMEOUT, ask).await {
+        match with_retries(REQUEST_TIMEOUT, ask).await {
             Err(RemoteError::Missing(_)) => Ok(None),
             result => result.map(Some),
         }
@@ -252,7 +265,7 @@ impl Server {
 }
 
 fn response(result: Option<operation::Result>) -> Result<ExecuteResponse, RemoteError> {
-    let invalid = || RemoteError::Failed("it has ended an operation without a valid result".into());
+    let invalid = || RemoteError::Failed("it finished an operation without a valid result".into());
     match result.ok_or_else(invalid)? {
         operation::Result::Response(any) => {
             ExecuteResponse::decode(&*any.value).map_err(|_| invalid())
@@ -297,7 +310,7 @@ fn endpoint(settings: &RemoteSettings) -> Result<Endpoint, RemoteError> {
         .map_err(|error| RemoteError::Refused(format!("cannot set up TLS: {}", root_cause(&error))))
 }
 
-/// Reads a file that the user has named.
+/// Reads a user-specified file.
 pub fn read(path: &Path) -> Result<Vec<u8>, RemoteError> {
     std::fs::read(path)
         .map_err(|error| RemoteError::Refused(format!("cannot read {}: {error}", path.display())))

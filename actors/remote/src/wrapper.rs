@@ -1,10 +1,13 @@
-//! What `runner` does on a server's worker, as the command of each action.
+//! The wrapper: the mode in which `runner` runs on a server's worker, as the command of every
+//! action.
 //!
-//! Servers lose the signal that ended a process, count a timeout as an error of their own, and may cut output. So the
-//! wrapper starts the test as a pool would, enforces its time limit, and writes the result to the action's output files.
-//! The wrapper exits with 0 whatever the test did.
+//! Servers drop the signal that killed a process, treat a timeout as their own error, and may
+//! truncate output. So the wrapper starts the test as a pool would, enforces its timeout, and
+//! writes the result to the action's output files. The wrapper exits with code 0 regardless of the
+//! test's result.
 //!
-//! The plan is in the wrapper's arguments, so that most actions need no input of their own. Plan and report are JSON.
+//! The plan is passed in the wrapper's arguments, so that most actions need no inputs of their own.
+//! The plan and the report are JSON.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,7 +19,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use flotilla_execution::executor::LeaseId;
-use flotilla_execution::pool::{ScratchDir, Site, TestLaunch};
+use flotilla_execution::pool::{LaunchSite, ScratchDir, TestLaunch};
 use flotilla_messages::{Exit, LeftBehind, Output, ProcessSetup};
 use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::reaper::{self, ReaperGuard};
@@ -32,36 +35,40 @@ use serde::{Deserialize, Serialize};
 pub const OPTION: &str = "--wrap-action";
 /// The second argument of the wrapper's reaper.
 const REAPER: &str = "reaper";
-/// The maximum time for the reaper to start before the test does.
+/// How long to wait for the reaper to start before starting the test anyway.
 const REAPER_START: Duration = Duration::from_secs(2);
-/// The lease in the marker of the test's processes.
+/// The lease id in the environment marker that identifies the test's processes.
 const LEASE: LeaseId = LeaseId(0);
 
-/// Stands for the absolute path of the action's input root: in arguments, variables and made files.
+/// A placeholder for the absolute path of the action's input root, in arguments, variables and
+/// generated files.
 pub(crate) const ROOT: &str = "/@flotilla-root@";
-/// Stands for an empty directory for temporary files, with a short path.
+/// A placeholder for an empty temporary directory with a short path.
 pub(crate) const TMP: &str = "/@flotilla-tmp@";
-/// The directory of the files that were made for the test: in the input root, and with their real paths in [`TMP`].
-pub(crate) const MADE: &str = "made";
-/// The output files of an action, sorted: the [`Report`], standard error and standard output. Empty streams are left out.
+/// The directory of the test's generated files. It exists in the input root, and in [`TMP`] with
+/// placeholders resolved.
+pub(crate) const GENERATED: &str = "made";
+/// An action's output files, in sorted order: the [`Report`], standard error and standard output.
+/// Empty streams are omitted.
 pub(crate) const OUTPUTS: [&str; 3] = ["report", "stderr", "stdout"];
-/// The maximum size of a stream's file in bytes. Of a longer stream, the file has the first and the last half of that.
+/// The maximum size of a stream's file in bytes. For a longer stream, half of this is kept from the
+/// start and half from the end.
 pub(crate) const STREAM_LIMIT: usize = 16 << 20;
 
-/// All that an action does.
+/// Everything that an action does.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Plan {
     /// The directory that commands run in.
     pub directory: PathBuf,
-    /// Files to link into [`MADE`] under their own names.
+    /// Files to symlink into [`GENERATED`] under their original names.
     pub links: Vec<PathBuf>,
-    /// The commands. Each runs only if the one before has succeeded, and the last one that ran is reported.
+    /// The commands. Each runs only if the previous one succeeded, and the last to run is reported.
     pub steps: Vec<Step>,
 }
 
 impl Plan {
-    /// Returns the arguments that make the wrapper carry this plan out: [`OPTION`], and the plan as
-    /// JSON. That comes in pieces, because Linux limits one argument to 128 KiB.
+    /// Returns the arguments that make the wrapper execute this plan: [`OPTION`], then the plan as
+    /// JSON. The JSON is split into chunks because Linux limits each argument to 128 KiB.
     pub fn arguments(&self) -> serde_json::Result<Vec<String>> {
         const MAX_PIECE_BYTES: usize = 64 << 10;
         let mut arguments = vec![OPTION.to_owned()];
@@ -84,7 +91,8 @@ pub(crate) struct Step {
     /// The whole environment.
     pub env: BTreeMap<String, String>,
     pub timeout: Duration,
-    /// The time from SIGTERM to SIGKILL after the timeout; `None`: SIGKILL at once.
+    /// The grace period between SIGTERM and SIGKILL after a timeout. `None` sends SIGKILL
+    /// immediately.
     pub grace: Option<Duration>,
     pub process: ProcessSetup,
 }
@@ -92,7 +100,7 @@ pub(crate) struct Step {
 /// How the last command of an action ended.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Report {
-    /// The number of the step, from 0.
+    /// The zero-based index of the step.
     pub step: usize,
     /// How the process ended, or why it could not be started.
     pub exit: Result<Exit, String>,
@@ -100,27 +108,29 @@ pub(crate) struct Report {
     pub duration: Duration,
     /// The numbers of bytes that the command wrote to standard output and to standard error.
     pub written: [u64; 2],
-    /// What [`ROOT`] stood for.
+    /// The actual value of [`ROOT`].
     pub root: PathBuf,
-    /// What [`TMP`] stood for.
+    /// The actual value of [`TMP`].
     pub tmp: PathBuf,
     /// The processes that outlived the command. They were killed.
     pub left_behind: Vec<LeftBehind>,
 }
 
 impl Report {
-    /// Reads the report that a server has sent; `None` if it is not one.
+    /// Parses a report from the server. Returns `None` if it is invalid.
     pub fn parse(json: &[u8]) -> Option<Self> {
         let report: Self = serde_json::from_slice(json)
             .inspect_err(|error| log::debug!("invalid report of an action: {error}"))
             .ok()?;
-        // Both paths are replaced in the test's output, where a relative one could match any word.
+        // Both paths are rewritten in the test's output, where a relative path could match
+        // arbitrary text.
         (report.root.is_absolute() && report.tmp.is_absolute()).then_some(report)
     }
 }
 
-/// Runs the wrapper in the input root of an action; `words` follow [`OPTION`]. The program must also answer to
-/// [`preparation::OPTION`](flotilla_os::process::preparation::OPTION). Fails only if no report can be written, and standard error then says why.
+/// Runs the wrapper in an action's input root. `words` are the arguments after [`OPTION`]. The
+/// program must also handle [`preparation::OPTION`](flotilla_os::process::preparation::OPTION).
+/// Fails only if no report can be written, in which case the reason is printed to standard error.
 pub fn main(words: &[OsString]) -> ExitCode {
     let result = match words {
         [first, run] if first == REAPER => return reaper::main(&run.to_string_lossy()),
@@ -130,14 +140,14 @@ pub fn main(words: &[OsString]) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // There is nowhere else to say it.
+            // If this write fails, there is nowhere else to report the error.
             let _ = writeln!(io::stderr(), "{error}");
             ExitCode::FAILURE
         }
     }
 }
 
-/// The surroundings in which the steps of one action run.
+/// The environment in which the steps of one action run.
 struct Wrapper {
     /// This program.
     program: OsString,
@@ -152,7 +162,7 @@ fn run_action(plan: &str) -> io::Result<()> {
     let program = flotilla_os::machine::program_path()?.into_os_string();
     let root = std::env::current_dir()?;
     let run = RunId::random();
-    // The worker's sandbox may lack a writable /tmp as well.
+    // The worker's sandbox may lack a writable /tmp, so fall back to the input root.
     let make_tmp = |parent| {
         let dir = scratch::path(&run, parent);
         scratch::make(&dir)?;
@@ -166,9 +176,10 @@ fn run_action(plan: &str) -> io::Result<()> {
     };
     setrlimit(Resource::Core, no_core_files)?;
     keep_child_status()?;
-    // Without this, only the process group of a test can be ended.
+    // Best-effort: if orphans cannot be adopted, only a test's process group can be killed.
     let mut orphans = Orphans::adopt(&run).ok();
-    // A server that cancels the action kills only the wrapper's process group, which the test is not in.
+    // A server that cancels the action kills only the wrapper's process group, which the test is
+    // not in, so a reaper has to kill the test.
     let command = [program.clone(), OPTION.into(), REAPER.into()];
     let mut reaper = ReaperGuard::spawn(&command, &run, tmp.parent(), TypedKeys::Left)
         .map_err(io::Error::other)?;
@@ -186,7 +197,8 @@ fn run_action(plan: &str) -> io::Result<()> {
         tmp,
         orphans,
     };
-    // All children of the main thread count as orphans, so another thread starts the commands.
+    // Every child of the main thread is treated as an orphan, so spawn the commands from another
+    // thread.
     let result = std::thread::scope(|scope| scope.spawn(|| wrapper.run_plan(plan)).join());
     scratch::remove(&wrapper.tmp);
     reaper.dismiss();
@@ -196,7 +208,8 @@ fn run_action(plan: &str) -> io::Result<()> {
 impl Wrapper {
     fn run_plan(&self, json: &str) -> io::Result<()> {
         let root = self.root.to_string_lossy();
-        // In a sandbox the input root may be `/`, and a path that begins with `//` would show in the output of tests.
+        // In a sandbox the input root may be `/`. Strip the slash, or paths in test output would
+        // start with `//`.
         let root = root.trim_end_matches('/');
         let plan = parse_plan(json, root, &self.tmp.to_string_lossy())?;
         self.lay_out(&plan, root)?;
@@ -215,12 +228,13 @@ impl Wrapper {
         Err(io::Error::other("there is no command"))
     }
 
-    /// Fills the temporary directory. The made files are copied there, because they contain [`ROOT`].
+    /// Populates the temporary directory. Generated files are copied there so that [`ROOT`] can be
+    /// substituted in them.
     fn lay_out(&self, plan: &Plan, root: &str) -> io::Result<()> {
-        let made = self.tmp.join(MADE);
+        let made = self.tmp.join(GENERATED);
         fs::create_dir(&made)?;
-        if fs::exists(MADE)? {
-            for file in fs::read_dir(MADE)? {
+        if fs::exists(GENERATED)? {
+            for file in fs::read_dir(GENERATED)? {
                 let file = file?;
                 let content = replace(&fs::read(file.path())?, ROOT, root);
                 fs::write(made.join(file.file_name()), content)?;
@@ -242,15 +256,17 @@ impl Wrapper {
             .iter()
             .map(|(name, value)| (name.into(), value.into()))
             .collect();
-        // Workers often ignore signals. A launcher that has entered its root keeps tests from inheriting that.
+        // Workers often run actions with some signals ignored. A launcher that has entered its root
+        // keeps tests from inheriting those dispositions.
         let launcher = Launcher::new(ReadRoot::new(directory), env).enter_root()?;
-        let site = Site {
+        let site = LaunchSite {
             launcher: &launcher,
             builtin: std::slice::from_ref(&self.program),
             lease: LEASE,
             marker: self.run.value(LEASE),
             orphans: self.orphans.as_ref(),
-            // The reaper needs /proc, which a worker may lack, so the test also dies with this thread.
+            // The reaper needs /proc, which a worker may lack, so also have the test killed when
+            // this thread exits.
             steps: vec![PrepareStep::Supervised],
         };
         let argv = step.argv.iter().map(OsString::from).collect();
@@ -264,7 +280,7 @@ impl Wrapper {
             .map_err(io::Error::other)?;
         let mut output = ended.output;
         process.check(&output).map_err(io::Error::other)?;
-        // A test that has stopped itself was killed early, but would have used up its time.
+        // A test that suspended itself was killed early, but would otherwise have timed out.
         output.timed_out |= ended.suspended.is_some();
         Ok(output)
     }
@@ -294,7 +310,7 @@ impl Wrapper {
     }
 }
 
-/// Reads a plan, with these paths for [`ROOT`] and [`TMP`].
+/// Parses a plan, substituting these paths for [`ROOT`] and [`TMP`].
 fn parse_plan(json: &str, root: &str, tmp: &str) -> serde_json::Result<Plan> {
     let mut json = json.to_owned();
     for (placeholder, path) in [(ROOT, root), (TMP, tmp)] {
@@ -304,7 +320,7 @@ fn parse_plan(json: &str, root: &str, tmp: &str) -> serde_json::Result<Plan> {
     serde_json::from_str(&json)
 }
 
-/// Replaces a text in bytes that need not be UTF-8.
+/// Replaces a substring in bytes that need not be valid UTF-8.
 fn replace(bytes: &[u8], from: &str, to: &str) -> Vec<u8> {
     let mut replaced = Vec::new();
     for chunk in bytes.utf8_chunks() {

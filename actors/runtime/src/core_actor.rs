@@ -1,4 +1,5 @@
-//! What actors around pure cores have in common: one timer, and a list of effects that is reused.
+//! Shared plumbing for actors that wrap a pure state machine: a single timer and a reusable effect
+//! buffer.
 
 use std::time::{Duration, Instant};
 
@@ -6,41 +7,43 @@ use actix::{Actor, AsyncContext, Context, SpawnHandle};
 
 /// Whether timers and tasks are available on this thread.
 ///
-/// When the system of an actor ends, the actor still handles the messages in its mailbox while it is dropped. Timers and
-/// tasks do not exist then, and using them would panic.
+/// When its system shuts down, an actor still drains its mailbox while it is being dropped. Timers
+/// and tasks are unavailable by then, and using them would panic.
 pub fn has_runtime() -> bool {
     tokio::runtime::Handle::try_current().is_ok()
 }
 
-/// Returns the time of the reactor's timers, which tests can pause.
+/// Returns the current time on the reactor's clock, which tests can pause.
 pub fn reactor_now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
-/// The time of an actor's next call, if there is one.
+/// An actor's pending wake-up, if any.
 #[derive(Default)]
 pub struct Timer(Option<(Instant, SpawnHandle)>);
 
-/// An actor that must do something at a time that its state determines.
+/// An actor whose state determines a deadline at which it must be woken.
 pub trait Timed: Actor<Context = Context<Self>> {
     /// Returns the actor's timer.
     fn timer(&mut self) -> &mut Timer;
 
-    /// Returns when [`on_time`](Self::on_time) should be called, by the reactor's clock; `None` if it should not.
+    /// Returns when [`on_time`](Self::on_time) should be called, by the reactor's clock; `None` if
+    /// it should not.
     fn due(&self) -> Option<Instant>;
 
-    /// Called when the time has come, or earlier if the time was put off after the timer was set.
+    /// Called at the deadline, or earlier if the deadline was postponed after the timer was set.
     fn on_time(&mut self, context: &mut Context<Self>);
 
-    /// Sets the timer. Must be called whenever [`due`](Self::due) may have changed. Does nothing if the runtime has
-    /// ended.
+    /// Sets the timer. Must be called whenever [`due`](Self::due) may have changed. Does nothing if
+    /// the runtime has shut down.
     fn set_timer(&mut self, context: &mut Context<Self>) {
         if !has_runtime() {
             return;
         }
         let due = self.due();
         match (self.timer().0, due) {
-            // A call that comes too early is harmless, and most deadlines are put off again and again.
+            // Keep the earlier timer: an early wake-up is harmless, and most deadlines are
+            // postponed repeatedly.
             (Some((at, _)), Some(due)) if at <= due => return,
             (Some((_, handle)), _) => {
                 context.cancel_future(handle);
@@ -60,14 +63,16 @@ pub trait Timed: Actor<Context = Context<Self>> {
     }
 }
 
-/// An actor around a core `handle(now, input, effects)`: it passes inputs to the core and carries out the effects.
+/// An actor that drives a pure core: it passes each input to the core's `handle(now, input,
+/// effects)`, and performs the effects.
 pub trait CoreActor: Actor<Context = Context<Self>> {
     /// An event for the core.
     type Input;
     /// An action that the core requests.
     type Effect;
 
-    /// Returns the list that collects effects. It is empty between inputs and reused to avoid allocations.
+    /// Returns the list that collects effects. It is empty between inputs and reused to avoid
+    /// allocations.
     fn effects(&mut self) -> &mut Vec<Self::Effect>;
 
     /// Runs one step of the core.
@@ -79,7 +84,8 @@ pub trait CoreActor: Actor<Context = Context<Self>> {
     /// Called after each input. An actor with a timer sets it here.
     fn after_input(&mut self, _: &mut Context<Self>) {}
 
-    /// Passes an input to the core and carries out its effects. Does nothing if the runtime has ended.
+    /// Passes an input to the core and performs its effects. Does nothing if the runtime has shut
+    /// down.
     fn input(&mut self, input: Self::Input, context: &mut Context<Self>) {
         if !has_runtime() {
             return;
@@ -94,7 +100,7 @@ pub trait CoreActor: Actor<Context = Context<Self>> {
     }
 }
 
-/// Calls `then` after this time, unless the actor or the runtime has ended by then.
+/// Calls `then` after a delay, unless the actor or the runtime has stopped by then.
 pub fn run_later<A: Actor<Context = Context<A>>>(
     context: &mut Context<A>,
     after: Duration,
@@ -156,7 +162,8 @@ mod tests {
         }
     }
 
-    /// Sets an alarm to each of these times in turn, in seconds, and returns the times at which it is called.
+    /// Sets an alarm to each of these times in turn, in seconds, and returns the times at which it
+    /// is called.
     async fn calls(times: &[Option<u64>]) -> Vec<u64> {
         let start = reactor_now();
         let alarm = Alarm::default().start();

@@ -1,13 +1,15 @@
-//! Detects the death of an actor: actix neither restarts an actor that panicked nor notifies anybody.
+//! Detects the death of an actor: actix neither restarts an actor that panicked nor notifies
+//! anybody.
 
 use tokio::sync::mpsc::UnboundedSender;
 
-/// The actor with this name has ended. Its state cannot be rebuilt, so its owner ends.
+/// The actor with this name has stopped. Its state cannot be rebuilt, so its owner must stop too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActorDied(pub &'static str);
 
-/// A guard that is held by an actor. The actor lives as long as its owner (a run, a daemon) and sends it events of type
-/// `E`. When the actor is dropped, for whatever reason, the owner receives [`ActorDied`].
+/// A drop guard for an actor that must live as long as its owner (a run or a daemon). The actor can
+/// use it to send the owner events of type `E`. When the actor is dropped, for whatever reason, the
+/// owner receives [`ActorDied`].
 pub struct DeathWatch<E: From<ActorDied>> {
     name: &'static str,
     owner: UnboundedSender<E>,
@@ -19,7 +21,7 @@ impl<E: From<ActorDied>> DeathWatch<E> {
         Self { name, owner }
     }
 
-    /// Sends an event to the owner. Does nothing if the owner has ended.
+    /// Sends an event to the owner. Does nothing if the owner is gone.
     pub fn send(&self, event: impl Into<E>) {
         let _ = self.owner.send(event.into());
     }
@@ -36,5 +38,5 @@ impl<E: From<ActorDied>> Drop for DeathWatch<E> {
     }
 }
 
-/// A [`DeathWatch`] for an actor that only holds it, whatever the type of its owner's events.
+/// A type-erased [`DeathWatch`], for an actor that only holds the guard and sends no events.
 pub type Watched = Box<dyn Send>;

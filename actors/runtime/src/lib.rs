@@ -1,12 +1,14 @@
-//! What the actors around pure cores have in common.
+//! Shared infrastructure for Flotilla's actix actors, most of which are thin wrappers around pure
+//! state machines.
 //!
-//! A *core* is a state machine without clock or I/O: it takes the time and an input, and returns effects. The actor
-//! around it implements [`CoreActor`], which passes each input to the core and then carries out the effects. If the core
-//! has deadlines, the actor also implements [`Timed`], which keeps one timer set to the earliest of them. Both go by
-//! [`reactor_now`], so a test can pause the time.
+//! A *core* is a state machine without clock or I/O: it takes the time and an input, and returns
+//! effects. Its actor implements [`CoreActor`], which passes each input to the core and then
+//! performs the effects. If the core has deadlines, the actor also implements [`Timed`], which
+//! keeps a single timer set to the earliest one. Both use [`reactor_now`], so tests can pause the
+//! clock.
 //!
-//! An actor that must live as long as its run or its daemon holds a [`DeathWatch`]. An actor that logs what strangers do
-//! uses the limits in [`rate_limit`].
+//! An actor that must live as long as its run or daemon holds a [`DeathWatch`]. An actor that logs
+//! events caused by untrusted machines uses the limits in [`rate_limit`].
 
 mod core_actor;
 mod death_watch;

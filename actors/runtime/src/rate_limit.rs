@@ -1,20 +1,22 @@
-//! Keeps others from filling a log or keeping a disk busy.
+//! Rate limits that keep other machines from flooding the log or the disk.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// The default number of events that may pass in a row.
-const IN_A_ROW: u32 = 10;
-/// The time after which one more event may pass.
-const EVERY: Duration = Duration::from_secs(1);
-/// Log lines about one source: how many at once, and the time after which one more may follow.
+/// The default burst size.
+const DEFAULT_BURST: u32 = 10;
+/// The default interval after which one more event is allowed.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(1);
+/// The burst size and refill interval for log lines about one source.
 const PER_SOURCE: (u32, Duration) = (5, Duration::from_secs(600));
-/// Log lines about all sources: at most 1,440 a day after the first ones.
+/// The burst size and refill interval for all sources together: at most 1,440 lines a day after the
+/// initial burst.
 const ALL_SOURCES: (u32, Duration) = (30, Duration::from_secs(60));
 /// Maximum number of sources that are remembered.
 const MAX_SOURCES: usize = 256;
 
-/// A limit that lets a few events through at once and then one per interval, and counts those that it holds back.
+/// A token bucket: allows a burst of events and then one per interval, and counts the suppressed
+/// events.
 #[derive(Debug)]
 pub struct RateLimit {
     burst: u32,
@@ -25,16 +27,16 @@ pub struct RateLimit {
 }
 
 impl Default for RateLimit {
-    /// Ten in a row: about as many lines as a person reads.
+    /// A burst of ten, which is about as many lines as anyone reads.
     fn default() -> Self {
-        Self::in_a_row(IN_A_ROW)
+        Self::with_burst(DEFAULT_BURST)
     }
 }
 
 impl RateLimit {
-    /// Creates a limit that lets this many events through at once, and then one per second.
-    pub fn in_a_row(burst: u32) -> Self {
-        Self::new((burst, EVERY))
+    /// Creates a limit that allows `burst` events immediately, and then one per second.
+    pub fn with_burst(burst: u32) -> Self {
+        Self::new((burst, DEFAULT_INTERVAL))
     }
 
     fn new((burst, every): (u32, Duration)) -> Self {
@@ -47,7 +49,8 @@ impl RateLimit {
         }
     }
 
-    /// Decides on one event. Returns the number of events held back before it if it may pass, and `None` if it may not.
+    /// Checks one event. Returns `None` if it is suppressed, and otherwise the number of events
+    /// suppressed before it.
     pub fn pass(&mut self, now: Instant) -> Option<u64> {
         let since = *self.since.get_or_insert(now);
         let regained = now.saturating_duration_since(since).as_secs() / self.every.as_secs();
@@ -66,28 +69,29 @@ impl RateLimit {
     }
 }
 
-/// A limit for log lines that strangers can cause. It holds for each source, so that one cannot hide the others, and for
-/// all together, since an attacker can have any number of addresses and keys.
+/// A rate limit for log lines that untrusted machines can trigger. It applies per source, so that
+/// one source cannot hide the others, and overall, since an attacker can have any number of
+/// addresses and keys.
 #[derive(Debug)]
-pub struct StrangerLog<S> {
+pub struct LogRateLimit<S> {
     sources: BTreeMap<S, RateLimit>,
     all: RateLimit,
-    left_out: u64,
+    suppressed: u64,
 }
 
-impl<S> Default for StrangerLog<S> {
+impl<S> Default for LogRateLimit<S> {
     fn default() -> Self {
         Self {
             sources: BTreeMap::new(),
             all: RateLimit::new(ALL_SOURCES),
-            left_out: 0,
+            suppressed: 0,
         }
     }
 }
 
-impl<S: Ord> StrangerLog<S> {
-    /// Decides on one line about this source; `None` if it must be left out. Otherwise returns the text to append to the
-    /// line: the number of lines left out before it, if any.
+impl<S: Ord> LogRateLimit<S> {
+    /// Checks one line about `source`. Returns `None` if it must be suppressed. Otherwise returns a
+    /// suffix for the line, which reports the number of lines suppressed before it, if any.
     pub fn pass(&mut self, now: Instant, source: S) -> Option<String> {
         if self.sources.len() >= MAX_SOURCES && !self.sources.contains_key(&source) {
             self.sources.clear();
@@ -97,13 +101,13 @@ impl<S: Ord> StrangerLog<S> {
             .entry(source)
             .or_insert_with(|| RateLimit::new(PER_SOURCE));
         if for_source.pass(now).is_none() || self.all.pass(now).is_none() {
-            self.left_out += 1;
+            self.suppressed += 1;
             return None;
         }
-        Some(match std::mem::take(&mut self.left_out) {
+        Some(match std::mem::take(&mut self.suppressed) {
             0 => String::new(),
-            1 => " (1 similar line left out)".to_owned(),
-            count => format!(" ({count} similar lines left out)"),
+            1 => " (1 similar line suppressed)".to_owned(),
+            count => format!(" ({count} similar lines suppressed)"),
         })
     }
 }
@@ -128,7 +132,7 @@ mod tests {
     #[test]
     fn strangers_cannot_fill_a_log() {
         let start = Instant::now();
-        let mut log = StrangerLog::default();
+        let mut log = LogRateLimit::default();
         assert_eq!(
             (0..1000).filter(|_| log.pass(start, 0).is_some()).count(),
             5,
@@ -136,7 +140,7 @@ mod tests {
         );
         assert_eq!(
             log.pass(start, 1).as_deref(),
-            Some(" (995 similar lines left out)"),
+            Some(" (995 similar lines suppressed)"),
             "is no cover for others"
         );
         assert_eq!(

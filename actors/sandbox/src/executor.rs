@@ -1,7 +1,7 @@
-//! The executor of this machine under `runner --sandbox`: its pool runs in a job process.
+//! The local executor under `runner --sandbox`, whose pool runs in a job process.
 //!
-//! A pool's thread makes the case of a lease, and reviews its result. The job process does not have the tree's tables, so
-//! these two steps happen here.
+//! Normally a pool thread builds each lease's case and reviews its result. The job process has no
+//! access to the tree's test tables, so those two steps happen here instead.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +29,7 @@ use crate::job_process::{JobOwner, JobProcess, JobProcessError, JobSetup};
 pub struct SandboxOptions {
     /// The command that starts a [job process](crate::job_process).
     pub command: Vec<OsString>,
-    /// What tests may access. They also get a temporary directory, which is their HOME and TMPDIR.
+    /// What tests may access. A temporary directory is added, and used as their HOME and TMPDIR.
     pub confinement: Confinement,
 }
 
@@ -76,9 +76,9 @@ impl Sandbox for SandboxOptions {
     }
 }
 
-/// The leases of a sandbox that have no result yet, and where results go.
+/// A sandbox's unanswered leases, and the channel for their results.
 struct OpenLeases {
-    /// Takes events for the scheduler, each result with its test.
+    /// Carries events to the scheduler. Each result is paired with its test.
     events: mpsc::Sender<(Option<CaseId>, ExecutorEventKind)>,
     open: RefCell<BTreeMap<LeaseId, Lease>>,
 }
@@ -86,7 +86,8 @@ struct OpenLeases {
 impl OpenLeases {
     fn report(&self, kind: ExecutorEventKind) {
         let test = match &kind {
-            // The run has chosen the credit.
+            // The run has already set this executor's credit, so the scheduler does not need this
+            // event.
             ExecutorEventKind::Ready { .. } => return,
             ExecutorEventKind::Finished { lease, .. } => {
                 let closed = self.open.borrow_mut().remove(lease);
@@ -94,7 +95,7 @@ impl OpenLeases {
             }
             _ => None,
         };
-        // The thread lives as long as the sender.
+        // Cannot fail: the thread lives as long as the sender.
         let _ = self.events.send((test, kind));
     }
 
@@ -103,7 +104,8 @@ impl OpenLeases {
     }
 }
 
-/// Starts a thread that reviews results, which waits for the disk. Other events pass through it to stay in order.
+/// Starts a thread for reviewing results, since that blocks on the disk. Other events pass through
+/// it to preserve ordering.
 fn start_reviews(
     executor: ExecutorId,
     review: Option<Review>,
@@ -120,15 +122,15 @@ fn start_reviews(
     })
 }
 
-/// A request to make the case of a lease, and where the case goes.
+/// A request to build a lease's case, and the recipient of the result.
 type MakeCase = (Lease, Recipient<MadeCase>);
 
-/// The case of a lease, or why it has none.
+/// A lease's case, or why it could not be built.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct MadeCase(Lease, Result<Box<TestCase>, Box<Failed>>);
 
-/// Starts a thread that makes cases, which reads files.
+/// Starts a thread for building cases, since that reads files.
 fn start_case_maker(cases: Arc<dyn Cases>) -> io::Result<mpsc::Sender<MakeCase>> {
     start_thread("cases", move |(lease, pool): MakeCase| {
         pool.do_send(MadeCase(lease, lease.make_case(&*cases)));
@@ -147,7 +149,7 @@ fn start_thread<T: Send + 'static>(
     Ok(sender)
 }
 
-/// The job process of a run, which the pool's actor and the run's terminal share.
+/// A run's job process, shared between the pool's actor and the run's terminal.
 #[derive(Clone)]
 struct RunningJob {
     process: Rc<JobProcess>,
@@ -179,11 +181,11 @@ impl SandboxControl for RunningJob {
     }
 }
 
-/// An actor that has the cases of its leases made, and hands them to the job process.
+/// An actor that has the cases for its leases built, then forwards them to the job process.
 struct SandboxPool {
     job: RunningJob,
     maker: mpsc::Sender<MakeCase>,
-    /// The leases that the job process does not have yet: their cases are being made.
+    /// The leases not yet sent to the job process, because their cases are still being built.
     waiting: BTreeSet<LeaseId>,
 }
 
@@ -201,7 +203,7 @@ impl Handler<Order> for SandboxPool {
                 for lease in assigned {
                     self.waiting.insert(lease.id);
                     leases.open.borrow_mut().insert(lease.id, lease);
-                    // The thread lives as long as the sender.
+                    // Cannot fail: the thread lives as long as the sender.
                     let _ = self.maker.send((lease, context.address().recipient()));
                 }
             }
@@ -231,7 +233,7 @@ impl Handler<MadeCase> for SandboxPool {
 
     fn handle(&mut self, MadeCase(lease, made): MadeCase, _: &mut Self::Context) {
         if !self.waiting.remove(&lease.id) {
-            // The lease was withdrawn while its case was being made.
+            // The lease was withdrawn while its case was being built.
             return;
         }
         match made {

@@ -1,4 +1,4 @@
-//! The actor around the scheduler's core.
+//! The actor that wraps the scheduler's core.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,37 +17,38 @@ use crate::core::{Candidates, Effect, Input, SchedulerCore};
 use crate::lister::{self, Listing, ListingDemand};
 use crate::options::SchedulerOptions;
 
-/// The interval of [`Input::Tick`]: how often the core looks for late tests.
+/// The interval of [`Input::Tick`], which is how often the core checks for stragglers.
 const TICK: Duration = Duration::from_millis(100);
 
-/// An executor joins the run. It changes its credit by
+/// Adds an executor to the run. The executor can change its credit later with
 /// [`ExecutorEventKind::Ready`](flotilla_execution::executor::ExecutorEventKind::Ready).
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Join {
-    /// The executor's number, never used before in this run.
+    /// The executor's id, which must be unique within the run.
     pub executor: ExecutorId,
     /// Where the executor runs tests.
     pub place: Place,
-    /// Maximum number of leases that it has at a time: its slots, and the queue ahead of them.
+    /// Maximum number of outstanding leases, both running and queued.
     pub credit: usize,
-    /// The number of tests that it runs at a time. If that is not known, it is guessed from the credit.
+    /// How many tests the executor runs concurrently. If unknown, this is estimated from the
+    /// credit.
     pub slots: Option<usize>,
-    /// Maximum number of HEAVY tests among these; 0 counts as 1.
+    /// Maximum number of concurrent HEAVY tests. 0 is treated as 1.
     pub max_heavy: usize,
-    /// The [builds](flotilla_messages::Entry::build) that it cannot run.
+    /// The [builds](flotilla_messages::Entry::build) that the executor cannot run.
     pub lacks: Vec<u32>,
     /// The recipient of the executor's orders.
     pub orders: Recipient<Order>,
 }
 
-/// The speed in earlier runs of an executor that has joined; the estimate of its speed starts from it.
+/// Seeds the speed estimate of a joined executor with its speed in previous runs.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Rated {
     /// The executor's number.
     pub executor: ExecutorId,
-    /// Number of tests that it finished while one slot of this machine finished 1000.
+    /// How many tests the executor finished per 1000 finished by one local slot.
     pub permille: u32,
 }
 
@@ -59,7 +60,7 @@ pub struct Rates;
 /// Requests the number of tests found so far.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "u64")]
-pub struct HowMany;
+pub struct CountTests;
 
 /// Requests [`SchedulerCore::peers_wanted`].
 #[derive(Clone, Copy, Debug, Message)]
@@ -75,9 +76,9 @@ pub struct TimeLeft;
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Stop {
-    /// Why the run stops; `None` if it is being given up.
+    /// Why the run is stopping. `None` if it is being aborted.
     pub reason: Option<StopReason>,
-    /// True to kill running tests with SIGKILL at once.
+    /// Whether to kill running tests immediately with SIGKILL.
     pub kill: bool,
 }
 
@@ -95,7 +96,7 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
-    /// Starts a scheduler that reports to `aggregator`, and a thread that finds the tests for it.
+    /// Starts a scheduler that reports to `aggregator`, and a thread that lists the tests for it.
     ///
     /// # Errors
     /// The system cannot start another thread.
@@ -107,7 +108,7 @@ impl Scheduler {
     ) -> io::Result<Addr<Self>> {
         let context = Context::<Self>::new();
         let demand = Arc::new(ListingDemand::default());
-        // The first tests are wanted at once, even if no executor has joined yet.
+        // Request the first tests immediately, even if no executor has joined yet.
         demand.wants_more.store(true, Ordering::Relaxed);
         lister::start(cases, Arc::clone(&demand), context.address().recipient())?;
         Ok(context.run(Self {
@@ -147,15 +148,16 @@ impl Scheduler {
             Effect::StopExecutor { executor, kill } => self.order(executor, Order::Stop { kill }),
             Effect::Tell(message) => {
                 self.note(&message);
-                // The aggregator runs on the same arbiter, so it keeps up.
+                // No backpressure is needed: the aggregator runs on the same arbiter, so it keeps
+                // up.
                 self.aggregator.do_send(message);
             }
-            Effect::Stuck { reason } => self.break_off(format!("no executor is left: {reason}")),
+            Effect::Stuck { reason } => self.abort(format!("no executor is left: {reason}")),
         }
     }
 
-    /// Tells the reports and the run's owner why the run cannot go on.
-    fn break_off(&mut self, cause: String) {
+    /// Notifies the reporters and the run's owner that the run cannot continue.
+    fn abort(&mut self, cause: String) {
         self.aggregator
             .do_send(AggregatorMsg::Broken(cause.clone()));
         self.watch.send(RunEvent::Broken(cause));
@@ -185,8 +187,8 @@ impl Scheduler {
         }
     }
 
-    /// Sends an order without waiting. Credit limits how much is on its way to an executor. If the executor is gone,
-    /// its loss will be reported.
+    /// Sends an order without waiting; credit bounds how much is in flight to an executor. If the
+    /// executor is gone, its loss is reported separately.
     fn order(&self, executor: ExecutorId, order: Order) {
         if let Some(orders) = self.executors.get(&executor) {
             orders.do_send(order);
@@ -271,7 +273,7 @@ impl Handler<Listing> for Scheduler {
             Listing::Found(entries) => self.handle(Input::Found(entries)),
             Listing::Ended => self.handle(Input::AllFound),
             Listing::Failed(reason) => {
-                self.break_off(format!("listing tests failed: {reason}"));
+                self.abort(format!("listing tests failed: {reason}"));
                 self.handle(Input::Stop {
                     reason: Some(StopReason::Broken),
                     kill: true,
@@ -281,10 +283,10 @@ impl Handler<Listing> for Scheduler {
     }
 }
 
-impl Handler<HowMany> for Scheduler {
+impl Handler<CountTests> for Scheduler {
     type Result = u64;
 
-    fn handle(&mut self, _: HowMany, _: &mut Self::Context) -> u64 {
+    fn handle(&mut self, _: CountTests, _: &mut Self::Context) -> u64 {
         self.core.found()
     }
 }

@@ -1,7 +1,8 @@
 //! Counts verdicts, and passes events to the reporters.
 //!
-//! Whoever has something to report sends an [`AggregatorMsg`] to the [`ResultAggregator`]. Its [`AggregatorCore`] turns
-//! the messages into events with the counts so far, so all reporters see the same events in the same order.
+//! Other actors report by sending an [`AggregatorMsg`] to the [`ResultAggregator`]. Its
+//! [`AggregatorCore`] turns the messages into events that carry the running totals, so all
+//! reporters see the same events in the same order.
 
 mod core;
 
@@ -26,18 +27,18 @@ pub use self::core::{AggregatorCore, VerdictPolicy};
 /// One attempt at a test that ended with an outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// The outcome and its basis.
+    /// The outcome, and the details behind it.
     pub ending: LeaseResult,
     /// Where the test ran.
     pub place: Place,
     /// The attempt's number for this test, from 1.
     pub number: u32,
-    /// The time that passed in addition to the process's run time.
+    /// The overhead on top of the process's run time.
     pub times: Times,
 }
 
 impl Attempt {
-    /// Returns true if the outcome is as the status files expect.
+    /// Whether the outcome is the expected one.
     pub fn as_expected(&self) -> bool {
         self.ending.as_expected() == Some(true)
     }
@@ -46,23 +47,24 @@ impl Attempt {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == outcome)
     }
 
-    /// Returns true if the test passed, whether or not that was expected.
+    /// Whether the test passed, even if that was unexpected.
     pub fn is_pass(&self) -> bool {
         self.has_outcome(Outcome::Pass)
     }
 
-    /// Returns true if the test skipped itself.
+    /// Whether the test skipped itself.
     pub fn is_skipped(&self) -> bool {
         self.has_outcome(Outcome::Skip)
     }
 
-    /// Returns true if the test crashed, outside the trees of V8 and Node. No known failure excuses such a crash.
+    /// Whether the test crashed and is not subject to the crash rule of V8 and Node. Such a crash
+    /// is never tolerated as a known failure.
     pub fn is_strict_crash(&self) -> bool {
         let rule = self.ending.case().map(|case| case.judge.crash_rule());
         self.has_outcome(Outcome::Crash) && rule != Some(CrashRule::V8)
     }
 
-    /// Returns true if the test did not run, because a cache had its result.
+    /// Whether the result came from a cache.
     pub fn is_cached(&self) -> bool {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.cached)
     }
@@ -75,7 +77,8 @@ impl Attempt {
         }
     }
 
-    /// Returns true if the test fails in the same way on the baseline, and is not excused yet.
+    /// Whether the test fails in the same way on the baseline, and the failure has not been
+    /// tolerated yet.
     pub fn fails_on_baseline_too(&self) -> bool {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.comparison() == Some(Comparison::AlreadyFailing))
     }
@@ -88,12 +91,12 @@ impl Attempt {
         denial(&judged.run.output)
     }
 
-    /// Returns the test's own number of reruns, if it has one.
+    /// Returns the test's own retry count, if it specifies one.
     pub fn retries(&self) -> Option<u32> {
         self.ending.case()?.retries
     }
 
-    /// Returns true if the test ran with other content than the run began with.
+    /// Whether the test used files that changed during the run.
     pub fn ran_with_changes(&self) -> bool {
         self.ending
             .changed()
@@ -107,7 +110,7 @@ impl Attempt {
 pub enum AggregatorMsg {
     /// An event for the reporters, passed on unchanged.
     Event(EventKind),
-    /// An attempt was unexpected, and the test will run again. This is no verdict.
+    /// An attempt had an unexpected result, and the test will be rerun. This is not a verdict.
     Rerun {
         /// The test's number.
         test: CaseId,
@@ -118,37 +121,39 @@ pub enum AggregatorMsg {
     Verdict {
         /// The test's number.
         test: CaseId,
-        /// The attempt that counts.
+        /// The attempt that decides the verdict.
         attempt: Attempt,
-        /// The unexpected attempts before it, if the test ran again.
+        /// The preceding unexpected attempts, if the test was rerun.
         earlier: Vec<Attempt>,
         /// A peer's attempt that was unexpected or skipped, and that other machines have overruled.
         refuted: Option<Box<Attempt>>,
     },
-    /// A run in a warm engine has ended differently from the cold run after it. It becomes an earlier attempt of the verdict.
+    /// A warm run's result differed from that of the subsequent cold run. It is recorded as an
+    /// earlier attempt in the verdict.
     WarmAttempt {
         /// The test's number.
         test: CaseId,
         /// The warm run.
         attempt: Attempt,
     },
-    /// A warm engine cannot be trusted: a line that says why, and then the details. Its tests have their verdicts already, and it
-    /// is not known which one is the cause, so the run fails as a whole.
+    /// A warm engine is unreliable. The first line gives the reason, and the rest gives details.
+    /// Its tests already have verdicts and the culprit is unknown, so the whole run fails.
     WarmDoubt(String),
-    /// The run breaks off, for this reason.
+    /// The run is aborted, for this reason.
     Broken(String),
-    /// No executor can finish a test. It gets no verdict.
+    /// No executor could finish a test, so it is an infrastructure error and has no verdict.
     GivenUp(InfraError),
-    /// The executor that ran a test is lost. Comes before the notice about that.
+    /// The executor that was running a test is lost. Precedes the notice about the loss.
     Left {
         /// The test's number.
         test: CaseId,
-        /// Where the test still runs; `None` if it will start again.
+        /// Where the test is still running, or `None` if it will be restarted.
         runs_on: Option<Place>,
     },
-    /// The user asks for the running tests. Contains the last part of what those on this machine printed so far.
+    /// The user has requested the list of running tests. Contains the tail of each local test's
+    /// output so far.
     ShowRunning(Vec<(CaseId, Vec<u8>)>),
-    /// The run goes on after [`Pause`]. Tests on this machine were paused for this long.
+    /// The run resumes after a [`Pause`]. Local tests were paused for this long.
     Resumed(Duration),
     /// The end of the run: no test is running and none will start. Sent once, as the last message.
     Over {
@@ -159,12 +164,14 @@ pub enum AggregatorMsg {
     },
 }
 
-/// The run is about to be paused (Ctrl-Z). Once this is answered, the reporters get nothing until `resumed` says for how
-/// long the tests on this machine were paused: a display that is drawn after it was erased would stay on the screen.
+/// The run is about to be paused (Ctrl-Z). Once this message is handled, the reporters receive
+/// nothing until `resumed` fires. Otherwise the progress display could be redrawn after it was
+/// erased, and would stay on the screen.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub struct Pause {
-    /// Gets the message at which the run goes on. The run also goes on if the sender is dropped.
+    /// Receives the length of the pause when the run resumes. Dropping the sender also resumes the
+    /// run.
     pub resumed: oneshot::Receiver<Duration>,
 }
 
@@ -190,8 +197,8 @@ pub struct ResultAggregator {
 }
 
 impl ResultAggregator {
-    /// Creates the aggregator of a run of these tests that begins now. `watch` gets its end once the reporters have
-    /// the last event.
+    /// Creates the aggregator for a run that starts now. `watch` is notified of the run's end after
+    /// the reporters have received the last event.
     pub fn new(
         policy: VerdictPolicy,
         cases: Arc<dyn Cases>,
@@ -235,7 +242,8 @@ impl Handler<Pause> for ResultAggregator {
 
     fn handle(&mut self, Pause { resumed }: Pause, context: &mut Self::Context) {
         self.handle(AggregatorMsg::Event(EventKind::Pausing), context);
-        // Until then, neither messages nor ticks are handled. A tick that is due now comes before actix begins to wait.
+        // No messages or ticks are handled while waiting, but a tick that is already due fires
+        // before actix starts to wait. The flag suppresses it.
         self.is_paused = true;
         context.wait(resumed.into_actor(self).map(|paused, this, context| {
             this.is_paused = false;
@@ -271,11 +279,12 @@ fn now() -> Moment {
     }
 }
 
-/// The reporters of a run. One that panics is removed: reporting never fails the run.
+/// The reporters of a run. A reporter that panics is removed, so that reporting never fails the
+/// run.
 struct Reporters {
     reporters: Vec<Box<dyn Reporter>>,
-    /// Whether the reporters have the last event. The actors go on for a moment, to take leave of peers, and nothing may
-    /// be drawn below the summary meanwhile.
+    /// Whether the reporters have received the last event. The actors keep running briefly to
+    /// disconnect from peers, and nothing may be drawn below the summary in that time.
     over: bool,
 }
 
@@ -297,7 +306,8 @@ impl Reporters {
         }
         self.over = matches!(event.kind, EventKind::RunFinished(_));
         for failure in self.each(|reporter| reporter.event(event)) {
-            // Notify the other reporters. If one of them panics on the notice, that only goes to the log.
+            // Notify the other reporters. If one of them panics on the notice, that only goes to
+            // the log.
             let kind = EventKind::Notice(format!("a report is incomplete: {failure}"));
             let notice = Event {
                 at: event.at,
@@ -320,7 +330,7 @@ impl Reporters {
         });
     }
 
-    /// Calls every reporter, and removes those that panic. Returns the text of each panic.
+    /// Calls every reporter, and removes those that panic. Returns the panic messages.
     fn each(&mut self, mut call: impl FnMut(&mut dyn Reporter)) -> Vec<String> {
         let mut failures = Vec::new();
         self.reporters.retain_mut(|reporter| {
@@ -439,7 +449,8 @@ mod tests {
         }
     }
 
-    /// Regression: while a run took leave of its peers, ticks drew the bar again below the summary, and it stayed there.
+    /// Regression: while a run took leave of its peers, ticks drew the bar again below the summary,
+    /// and it stayed there.
     #[test]
     fn nothing_reaches_a_reporter_after_the_end_of_the_run() {
         let calls = Rc::default();

@@ -1,11 +1,11 @@
-//! Files that change under a run.
+//! Detects files that change during a run.
 //!
-//! The [`InputWatch`] names changed files in notices, marks the results that rest on them, and ends the run if an engine
-//! changes. Engines are compared with their content at the run's start. Other inputs are compared with the scan, which
-//! only a run with peers makes.
+//! The [`InputWatch`] reports changed files in notices, marks the results that depend on them, and
+//! stops the run if an engine changes. Engines are compared with their content at the start of the
+//! run. Other inputs are compared with the input scan, which only happens in runs with peers.
 //!
-//! A test's files are looked at by the thread that ran it or made its case, and all files now and then by a thread of the
-//! watch.
+//! A test's files are checked by the thread that ran the test or built its case. A background
+//! thread also polls all files.
 
 mod engines;
 mod scanned;
@@ -32,15 +32,17 @@ use self::scanned::WatchedInputs;
 use crate::Stop;
 use crate::aggregator::AggregatorMsg;
 
-/// The maximum number of inputs that get a notice: another branch changes thousands.
+/// Maximum number of changed inputs that are reported individually. Switching branches can change
+/// thousands.
 const MAX_NAMED: usize = 20;
-/// The pause between two looks at the engines.
-const PAUSE: Duration = Duration::from_secs(1);
-/// The number of inputs that are looked at after each pause, in turn: some milliseconds of work.
-const INPUTS_PER_LOOK: usize = 4096;
-/// For [`WatchedFile::has_changed`], if only the present content matters.
+/// The polling interval for engines.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How many inputs are checked per poll, round-robin. This takes a few milliseconds.
+const INPUTS_PER_POLL: usize = 4096;
+/// The time to pass to [`WatchedFile::has_changed`] when only the current content matters.
 const NOW: i64 = i64::MAX;
-/// A test's start is computed after it is judged, so it may have been this many nanoseconds earlier.
+/// A test's start time is computed after it has been judged, so the real start may be up to this
+/// many nanoseconds earlier.
 const START_MARGIN: i64 = 1_000_000_000;
 
 /// Which engines a run watches, and what it does if one changes.
@@ -50,17 +52,17 @@ pub struct WatchOptions {
     pub engines: Vec<PathBuf>,
     /// The directories of LD_LIBRARY_PATH.
     pub library_path: Vec<PathBuf>,
-    /// The file that keeps the digests of engines between runs.
+    /// The file that caches engine digests between runs.
     pub cache: Option<PathBuf>,
-    /// Whether the run goes on with a changed engine.
+    /// Whether the run continues if an engine changes.
     pub allow: bool,
 }
 
-/// The paths of the watched files that a scan found changed or gone. Cheap to clone.
+/// The watched files that a scan found to be changed or deleted. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct SentChanges(Arc<HashSet<PathBuf>>);
 
-/// Watches the files of one run. All methods may wait for the disk.
+/// Watches the files of a run. All methods may block on disk I/O.
 pub struct InputWatch {
     root: PathBuf,
     builtin: PathBuf,
@@ -75,8 +77,8 @@ pub struct InputWatch {
 }
 
 impl InputWatch {
-    /// Watches the engines from now on. `builtin` is the program of the built-in shell. Nobody waits for the thread
-    /// that this starts, which ends after the watch is dropped.
+    /// Starts watching the engines. `builtin` is the program of the built-in shell. The polling
+    /// thread is detached, and exits after the watch is dropped.
     pub fn start(
         WatchOptions {
             engines,
@@ -110,18 +112,20 @@ impl InputWatch {
                     watch.engines.read(&library_path, cache.as_deref());
                 }
                 for turn in 0.. {
-                    std::thread::park_timeout(PAUSE);
+                    std::thread::park_timeout(POLL_INTERVAL);
                     let Some(watch) = weak.upgrade() else { return };
-                    watch.look(turn);
+                    watch.poll(turn);
                 }
             })?;
         Ok(watch)
     }
 
-    /// Watches the files of the first scan from now on, and compares those of later scans with them.
+    /// On the first scan, starts watching the scanned files. On later scans, returns the files that
+    /// differ from the first.
     pub fn scanned(&self, mut files: Vec<ScannedFile>) -> SentChanges {
-        // The scan has the engines' files as well, perhaps under their real paths, but these are watched already. Paths
-        // are compared by their bytes, which is many times quicker than by their components.
+        // The scan includes the engines' files, possibly under their real paths, but those are
+        // already watched. Paths are compared as bytes, which is much faster than comparing
+        // components.
         let mut engines = BTreeMap::new();
         for file in self.engines.files(None) {
             engines.insert(
@@ -146,22 +150,24 @@ impl InputWatch {
             false
         });
         if let Some(inputs) = self.inputs.get() {
-            changed.extend(inputs.other_than(&files));
+            changed.extend(inputs.changed_in(&files));
         }
         self.inputs
             .get_or_init(|| WatchedInputs::new(&self.root, files));
         SentChanges(Arc::new(changed))
     }
 
-    /// Prepares to look scanned files up, which the first test on a peer would otherwise wait for.
+    /// Builds the index of scanned files ahead of time, so that the first test on a peer does not
+    /// have to wait for it.
     pub fn index_inputs(&self) {
         if let Some(inputs) = self.inputs.get() {
             inputs.numbers();
         }
     }
 
-    /// Marks the result of a test that has just ended on this machine. If its engine has changed and that ends the run,
-    /// the test gets no verdict: it may have run half a file.
+    /// Annotates the result of a local test with the changed files that it used. If its engine
+    /// changed and that stops the run, the result is discarded, because the test may have run a
+    /// partially written binary.
     pub fn review(&self, test: CaseId, result: &mut LeaseResult) {
         let took = match result {
             LeaseResult::Judged(judged) => judged.run.output.duration,
@@ -190,7 +196,8 @@ impl InputWatch {
                     .map(Path::new)
                     .chain(source.as_deref())
             };
-            // Otherwise, a test that writes its log could never refute the failure of a peer.
+            // Ignore files that the test may have written itself. Otherwise a test that writes a
+            // log could never refute a peer's failure.
             let may_be_output = |file: &WatchedFile| {
                 !is_script(file.path())
                     && named()
@@ -211,7 +218,8 @@ impl InputWatch {
         });
     }
 
-    /// Returns the changed files that a peer's result will rest on. `case` has just been made, unless that failed.
+    /// Returns the changed files that a peer's result will depend on. `case` is the newly built
+    /// case, or `None` if building it failed.
     pub fn on_peer(
         &self,
         test: CaseId,
@@ -233,7 +241,7 @@ impl InputWatch {
         };
         let named = named_files(case).map(Path::new).chain(place.as_deref());
         let mut used = Vec::new();
-        // Finding the inputs of a test reads files, which is of no use if the peer has got no changed one.
+        // Finding a test's inputs reads files, so skip it if the peer received no changed files.
         if !sent.is_empty()
             && let Some(inputs) = self.inputs.get()
         {
@@ -248,8 +256,8 @@ impl InputWatch {
         ChangedInputs { files, source }
     }
 
-    /// Finds the changes that no test on this machine comes across.
-    fn look(&self, turn: usize) {
+    /// Polls for changes that no local test would notice.
+    fn poll(&self, turn: usize) {
         for file in self.engines.files(None) {
             self.engine_has_changed(file, NOW);
         }
@@ -257,7 +265,7 @@ impl InputWatch {
             .inputs
             .get()
             .into_iter()
-            .flat_map(|inputs| inputs.part(turn, INPUTS_PER_LOOK))
+            .flat_map(|inputs| inputs.part(turn, INPUTS_PER_POLL))
         {
             self.input_has_changed(file, NOW);
         }
@@ -267,9 +275,9 @@ impl InputWatch {
         &self,
         case: Option<&TestCase>,
     ) -> impl Iterator<Item = &WatchedFile> + use<'_> {
-        // With one engine, no test pays for finding its own.
+        // With a single engine, skip resolving which engine the test uses.
         let program = match case {
-            Some(case) if self.engines.are_several() => Some(match &case.program {
+            Some(case) if self.engines.has_multiple() => Some(match &case.program {
                 Program::Shell(shell) => shell.resolve(&self.root).into(),
                 Program::Builtin => self.builtin.clone(),
             }),
@@ -282,7 +290,8 @@ impl InputWatch {
         file.has_changed(since, |what| {
             self.notice(format!("{} {what} during the run", self.name(file)));
             if !self.allow {
-                // This reaches the scheduler before any result that is withheld.
+                // Send the stop request now, so that it reaches the scheduler before any result
+                // that `review` discards.
                 self.scheduler.do_send(Stop {
                     reason: Some(StopReason::EngineChanged),
                     kill: false,
@@ -296,12 +305,14 @@ impl InputWatch {
             match self.changes.fetch_add(1, Ordering::Relaxed) {
                 ..MAX_NAMED => {
                     self.notice(format!(
-                        "{} {what} during the run; peers that have the scanned content run that",
+                        "{} {what} during the run; peers that have the original keep using it",
                         self.name(file)
                     ));
                 }
                 MAX_NAMED => {
-                    self.notice("more inputs have changed; only the verdicts name them".into());
+                    self.notice(
+                        "more inputs have changed; they are only listed in test results".into(),
+                    );
                 }
                 _ => {}
             }

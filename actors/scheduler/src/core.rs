@@ -1,15 +1,22 @@
-//! The scheduler's decisions.
+//! The scheduler's decision logic, as a pure state machine.
 //!
-//! There is no clock: each input comes with the time. Equal inputs at equal times give equal effects.
+//! The core never reads a clock: the time is passed in with each input. The same inputs at the same
+//! times always produce the same effects.
 //!
-//! A test that was found is in exactly one of these states: it waits; it is leased, perhaps to several executors; a
-//! result from a peer is held until another machine confirms it; it was unexpected and runs again; it has its verdict,
-//! which may be audited; it was given up as an infrastructure error.
+//! Every listed test is in exactly one of these states:
+//! - queued;
+//! - leased, possibly to several executors;
+//! - held, with a peer's result that another machine has to confirm;
+//! - being rerun after an unexpected result;
+//! - done, with a verdict that may still be audited;
+//! - abandoned as an infrastructure error.
 //!
-//! Only a *live* lease counts. A withdrawn lease only takes up its executor's credit until it is answered.
+//! Only the result of a *live* lease is accepted. A withdrawn lease merely occupies its executor's
+//! credit until the executor responds.
 //!
-//! This file takes inputs apart and gives verdicts. `table`, `executors` and `leases` keep the books. Each other child
-//! holds one kind of decision, as methods of [`SchedulerCore`], together with the state that only this kind needs.
+//! This file dispatches inputs and issues verdicts. `table`, `executors` and `leases` do the
+//! bookkeeping. Each of the other submodules implements one kind of decision as methods of
+//! [`SchedulerCore`], along with the state that it needs.
 
 mod assign;
 mod audit;
@@ -23,7 +30,7 @@ mod executor_errors;
 mod executors;
 mod leases;
 mod lost;
-mod relieve;
+mod rebalance;
 mod rerun;
 mod table;
 #[cfg(test)]
@@ -55,7 +62,7 @@ use self::trust::Trust;
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::SchedulerOptions;
 
-/// The scheduler without its actor.
+/// The scheduler's state machine, without the actor that drives it.
 pub struct SchedulerCore {
     expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
     table: Table,
@@ -73,9 +80,9 @@ pub struct SchedulerCore {
     failures: Failures,
     typical: TypicalLength,
     outbox: Outbox,
-    /// Why tests that had a lease wait for another one.
+    /// Why each requeued test lost its previous lease.
     reasons: BTreeMap<Index, Why>,
-    /// Whether each executor gets only its share of the remaining tests.
+    /// Whether so few tests remain that each executor only receives its share of them.
     near_the_end: bool,
     /// Why the most recently lost executor was lost.
     last_lost: Option<String>,
@@ -121,12 +128,14 @@ impl SchedulerCore {
         }
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which to
+    /// perform them.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         if self.over {
             return;
         }
-        // A test becomes late only as time passes, or at once when its executor is suspected.
+        // A test can only become late as time passes, or immediately when its executor is
+        // suspected.
         let look_for_late = matches!(
             input,
             Input::Tick
@@ -135,9 +144,10 @@ impl SchedulerCore {
                     ..
                 })
         );
-        // With many executors, most inputs are followed only by an offer to the executor that they are about. The weight
-        // says how much nearer an input brings the next sweep over all executors.
-        let (about, weight) = match &input {
+        // With many executors, most inputs only trigger an assignment to the executor that they
+        // concern. The weight is how much an input counts towards the next sweep over all
+        // executors.
+        let (sender, weight) = match &input {
             Input::Executor(ExecutorEvent { executor, .. }) | Input::Joined { executor, .. } => {
                 (Some(*executor), 1)
             }
@@ -147,15 +157,16 @@ impl SchedulerCore {
         };
         self.apply(now, input, effects);
         self.settle_confirmations(now, effects);
-        // The limit is checked before anything is leased, so that no test starts after the last failure.
+        // Check the failure limit before leasing anything, so that no test starts after the limit
+        // is reached.
         self.stop_at_limit(now, effects);
         if !self.ending.has_begun() {
             if self.sweeps.is_due(weight, self.executors.len()) {
                 self.sweep(now, look_for_late, effects);
-            } else if let Some(executor) = about {
+            } else if let Some(executor) = sender {
                 self.assign_to(now, executor);
             }
-            self.notice_stuck(now, effects);
+            self.abort_if_stuck(now, effects);
         }
         self.release_held_failures(now, effects);
         self.outbox.flush(effects);
@@ -178,7 +189,8 @@ impl SchedulerCore {
                 .any(|(_, executor)| executor.has_credit())
     }
 
-    /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may wait, or the run is being stopped.
+    /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may be queued, or
+    /// the run is stopping.
     pub fn wants_ticks(&self) -> bool {
         !self.over
             && (self.executors.len() > 1
@@ -186,13 +198,14 @@ impl SchedulerCore {
                 || self.ending.has_begun())
     }
 
-    /// Whether no more tests need to be found: the run stops, or is over.
+    /// Whether listing can stop, because the run is stopping or over.
     pub fn is_ending(&self) -> bool {
         self.over || self.ending.has_begun()
     }
 
-    /// Returns how fast peers are: the number of tests that each finishes while one slot of this machine finishes
-    /// 1000. Leaves out peers that have run too little; empty if this machine has run too little.
+    /// Returns the speed of each peer, as the number of tests that it finishes per 1000 finished by
+    /// one local slot. Peers with too few samples are omitted, and the result is empty if this
+    /// machine has too few.
     pub fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
         self.executors.rates(now)
     }
@@ -201,12 +214,12 @@ impl SchedulerCore {
     fn sweep(&mut self, now: Instant, look_for_late: bool, effects: &mut Vec<Effect>) {
         let last_sent = self.leases.last();
         self.assign(now);
-        self.relieve(now, last_sent, look_for_late);
+        self.rebalance(now, last_sent, look_for_late);
         if look_for_late {
-            self.give_up_holders(now, effects);
+            self.quarantine_unresponsive_holders(now, effects);
         }
         self.give_up_refused(now, effects);
-        self.notice_unfit(now, effects);
+        self.abort_if_unfit(now, effects);
     }
 
     fn apply(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
@@ -247,7 +260,7 @@ impl SchedulerCore {
                     });
                 }
                 if quarantined {
-                    log::debug!("{executor:?} may not join: {place:?} gets no more tests");
+                    log::debug!("{executor:?} may not join: {place:?} is quarantined");
                 } else {
                     log::debug!("{executor:?} joins at {place:?} with a credit of {credit}");
                     let mut joined = Executor::new(place, credit, slots, max_heavy);
@@ -277,9 +290,10 @@ impl SchedulerCore {
         event: ExecutorEventKind,
         effects: &mut Vec<Effect>,
     ) {
-        // An executor may still report after it was counted as lost, but its tests have gone to others.
+        // Events may still arrive from an executor that was declared lost. Ignore them, since its
+        // tests have been reassigned.
         let Some(executor) = self.executors.get_mut(id) else {
-            log::debug!("an event of {id:?} is ignored: it is not in the run");
+            log::debug!("ignoring an event from {id:?}: it is not in the run");
             return;
         };
         match event {
@@ -303,14 +317,14 @@ impl SchedulerCore {
                 }
             }
             ExecutorEventKind::BaselineTried(baseline_check) => {
-                self.baseline_ok.note(baseline_check)
+                self.baseline_ok.note(baseline_check);
             }
             ExecutorEventKind::Finished { lease, ending } => {
                 self.finished(now, id, lease, ending, effects);
             }
             ExecutorEventKind::Suspected => {
                 executor.suspected = true;
-                // Tests that it has not started go to others at once. Tests that it runs are copied once another
+                // Reassign its queued tests immediately. Its running tests are copied once another
                 // executor is idle.
                 self.take_back(id, usize::MAX, "it is not responding");
             }
@@ -344,9 +358,9 @@ impl SchedulerCore {
             return;
         }
         leased.started = Some(now);
-        leased.company = executor.count_start();
+        leased.overlap = executor.count_start();
         let Leased { index, live, .. } = *leased;
-        // Reporters hear of one start while a test is leased: not of a second copy, nor of a confirmation.
+        // Report only one start per leased test: none for a speculative copy or a confirmation.
         if live && self.leases.runs_elsewhere(index, id).is_none() && !self.confirmations.has(index)
         {
             effects.push(Effect::event(EventKind::Started {
@@ -379,16 +393,17 @@ impl SchedulerCore {
         match ending {
             LeaseResult::Judged(_) | LeaseResult::Failed(_) => {
                 let times = self.times(now, &leased, &ending);
-                self.note_company(&leased);
+                self.note_overlap(&leased);
                 self.handle_result(&leased, ending, times, effects);
             }
-            // From here on, the test has not run. If it was a rerun, the attempt before it now counts, unless the executor
-            // has merely returned it.
+            // In the remaining cases, the test did not run. If this was a rerun, the previous
+            // attempt becomes the verdict, unless the executor merely returned the test.
             _ if self.confirmations.has(index) => self.confirm_elsewhere(index, executor),
             LeaseResult::Withdrawn if self.reruns.has(index) => self.reruns.put_back(index),
             _ if self.reruns.has(index) => self.end_reruns_of(index, effects),
             _ if self.ending.has_begun() => {}
-            // The executor returned the test without being asked. Unless a copy runs elsewhere, it needs another lease.
+            // The executor returned the test without being asked. Unless a copy runs elsewhere, it
+            // needs another lease.
             LeaseResult::Withdrawn if was_last => {
                 self.requeue(
                     &leased,
@@ -397,14 +412,14 @@ impl SchedulerCore {
             }
             LeaseResult::Withdrawn => {}
             LeaseResult::ExecutorError { reason } => {
-                self.on_executor_error(&leased, was_last, reason, effects)
+                self.on_executor_error(&leased, was_last, reason, effects);
             }
             LeaseResult::Unsent { reason } => self.was_unsent(&leased, was_last, &reason, effects),
         }
     }
 
-    /// Sends the aggregator what a result says about warm engines. The result itself may never count, for example if it only
-    /// confirms another one.
+    /// Forwards a result's findings about warm engines to the aggregator. This is done separately
+    /// because the result itself may be discarded, for example if it only confirms another one.
     fn pass_on_warm_evidence(
         &self,
         leased: &Leased,
@@ -431,7 +446,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Returns how long the test was queued and transferred between the lease and this answer.
+    /// Returns the time that the test spent queued and in transit between its lease and this
+    /// result.
     fn times(&self, now: Instant, leased: &Leased, ending: &LeaseResult) -> Times {
         let since = |then: Instant, now: Instant| now.saturating_duration_since(then);
         let LeaseResult::Judged(judged) = ending else {
@@ -451,7 +467,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Frees the executor's credit, and updates its measured speed and the typical length of tests.
+    /// Releases the executor's credit, and updates its measured speed and the typical test length.
     fn measure(&mut self, now: Instant, leased: &Leased, ending: &LeaseResult) {
         let took = match ending {
             LeaseResult::Judged(judged) if leased.live => {
@@ -492,7 +508,7 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        if self.take_verdict(index) {
+        if self.mark_done(index) {
             self.note_verdict(index, &attempt);
             let verdict = PendingVerdict {
                 test: self.table.id(index),
@@ -500,12 +516,13 @@ impl SchedulerCore {
                 earlier,
                 refuted,
             };
-            self.tolerate_and_give(verdict, effects);
+            self.issue_or_hold_verdict(verdict, effects);
         }
     }
 
-    /// Marks a test as done. Returns false if it already was: this is the one place that refuses a second result.
-    fn take_verdict(&mut self, index: Index) -> bool {
+    /// Marks a test as done. Returns false if it already was: this is the only place that rejects a
+    /// duplicate result.
+    fn mark_done(&mut self, index: Index) -> bool {
         if self.table.is_done(index) {
             log::warn!("a second result for {:?} is ignored", self.table.id(index));
             return false;
@@ -515,7 +532,8 @@ impl SchedulerCore {
         true
     }
 
-    /// Counts and reports a verdict. Call it once, after [`SchedulerCore::take_verdict`] has returned true.
+    /// Counts and reports a verdict. Call it once, after [`SchedulerCore::mark_done`] has
+    /// returned true.
     fn give_verdict(
         &mut self,
         test: CaseId,
@@ -547,18 +565,18 @@ impl SchedulerCore {
         self.table.put_back(index);
     }
 
-    /// Whether the test is being confirmed or run again. If so, its lease stays with its executor.
-    fn is_checked(&self, index: Index) -> bool {
+    /// Whether the test is being confirmed or rerun, in which case its lease cannot be stolen.
+    fn is_confirming_or_rerunning(&self, index: Index) -> bool {
         self.confirmations.has(index) || self.reruns.has(index)
     }
 
-    /// Whether any test is being confirmed or run again.
-    fn any_is_checked(&self) -> bool {
+    /// Whether any test is being confirmed or rerun.
+    fn has_confirmations_or_reruns(&self) -> bool {
         !self.confirmations.is_empty() || !self.reruns.is_empty()
     }
 
-    /// Orders an executor to drop this lease: its result will not count. Returns whether the test now has no live
-    /// lease, which the caller has to handle.
+    /// Orders an executor to drop this lease, whose result will be ignored. Returns true if that
+    /// leaves the test without a live lease, which the caller must handle.
     fn withdraw(&mut self, lease: LeaseId) -> bool {
         let Some(dropped) = self.leases.withdraw(lease) else {
             return false;
@@ -571,7 +589,7 @@ impl SchedulerCore {
         dropped.was_last
     }
 
-    /// Withdraws the remaining leases of a test that had several, one of which was answered.
+    /// Withdraws a test's remaining leases after one of its copies has finished.
     fn withdraw_copies(&mut self, index: Index) {
         for lease in self.leases.other_copies(index) {
             self.withdraw(lease);

@@ -12,9 +12,10 @@ use std::time::Duration;
 use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
 use flotilla_messages::{Arg, CaseId, Cases, Entry, Program, TestCase, TestName, Unrunnable};
 
-/// Returns a case that runs `words`. The first word is the program: an absolute path, or a name to be found in PATH.
-pub fn case(id: CaseId, words: &[&str]) -> TestCase {
-    let (program, args) = words.split_first().unwrap();
+/// Returns a case that runs `argv`. The first element is the program: an absolute path, or a name
+/// to be found in PATH.
+pub fn case(id: CaseId, argv: &[&str]) -> TestCase {
+    let (program, args) = argv.split_first().unwrap();
     TestCase {
         name: name(id),
         id: format!("fake/{}", id.0),
@@ -51,7 +52,8 @@ pub fn name(id: CaseId) -> TestName {
     }
 }
 
-/// Returns an executor's report that the test of this lease has started, with a deadline of a minute.
+/// Returns an executor's report that the test of this lease has started, with a deadline of a
+/// minute.
 pub fn started(lease: LeaseId, name: TestName) -> ExecutorEventKind {
     ExecutorEventKind::Started {
         lease,

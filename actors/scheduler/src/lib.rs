@@ -1,19 +1,22 @@
-//! Decides which test runs where, and gives each test one verdict.
+//! The scheduler, which decides where each test runs and gives each test exactly one verdict.
 //!
-//! # A tour
+//! # Overview
 //!
-//! [`Scheduler::spawn`] starts the actor, and a thread that finds the run's tests. Each executor, be it this machine's
-//! pool or the proxy of a peer, then sends [`Join`]. Executors pull: each says how many leases it takes at a time, and
-//! gets the next tests, the longest first, as it answers them. Towards the end each gets only its share, and an idle
-//! executor takes over from a busy one.
+//! [`Scheduler::spawn`] starts the actor, and a thread that lists the run's tests. Each executor
+//! (the local pool or a peer's proxy) then sends [`Join`]. Scheduling is credit-based: each
+//! executor specifies how many leases it can hold, and receives more tests, longest first, as it
+//! completes them. Towards the end, each executor only receives its share, and idle executors steal
+//! work from busy ones.
 //!
-//! Not every result is a verdict. A peer's failure may first be confirmed on this machine, a failed test may run again,
-//! and the tests of a lost executor go to others: [`SchedulerOptions`] says how far that goes. Verdicts go to the
-//! [`aggregator`], which counts them, feeds the reporters, and at last sends [`RunEvent::Done`] to the run's owner.
-//! Meanwhile, [`changes`] watches that the engine stays the one that the run began with.
+//! Not every result becomes a verdict. A peer's failure may first be confirmed on this machine, a
+//! failed test may be rerun, and the tests of a lost executor are reassigned; [`SchedulerOptions`]
+//! configures all of this. Verdicts go to the [`aggregator`], which counts them, feeds the
+//! reporters, and finally sends [`RunEvent::Done`] to the run's owner. Meanwhile, [`changes`]
+//! checks that the engine is not modified during the run.
 //!
-//! All decisions are made by [`SchedulerCore`], which turns each [`Input`] into [`Effect`]s and has no clock, thread or
-//! actor. So tests and simulators drive it directly. `FLOTILLA_LOG=debug` shows each decision.
+//! All decisions are made by [`SchedulerCore`], a pure state machine that turns each [`Input`] into
+//! [`Effect`]s. It has no clock, thread or actor, so tests and simulators can drive it directly.
+//! `FLOTILLA_LOG=debug` logs each decision.
 
 mod actor;
 pub mod aggregator;
@@ -28,7 +31,7 @@ pub mod peers;
 use flotilla_messages::{RunEnd, StopReason};
 use flotilla_runtime::ActorDied;
 
-pub use self::actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
+pub use self::actor::{CountTests, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
 pub use self::core::{ASSUMED_SLOTS, Candidates, Effect, Input, SchedulerCore};
 pub use self::options::{ConfirmFailures, FailureLimit, INFRA_RETRIES, Reruns, SchedulerOptions};
 
@@ -39,13 +42,13 @@ pub enum RunEvent {
     Done(Box<RunEnd>),
     /// A request to stop the run.
     Stop(StopRequest),
-    /// Time is up for the executors: they did not end their tests after a request to stop.
-    OutOfPatience,
-    /// An actor that lives as long as the run has died; its name.
+    /// The executors did not terminate their tests in time after a stop request.
+    StopTimedOut,
+    /// The named actor, which should live as long as the run, has died.
     Died(&'static str),
-    /// An engine cannot run any test; the reason.
+    /// An engine cannot run any test, for this reason.
     SmokeTestFailed(String),
-    /// A part of the run cannot continue; the reason.
+    /// A part of the run cannot continue, for this reason.
     Broken(String),
 }
 
@@ -55,18 +58,18 @@ impl From<ActorDied> for RunEvent {
     }
 }
 
-/// A request to stop the run. The first request ends tests by SIGTERM and, a second later, SIGKILL; the second request
-/// kills at once.
+/// A request to stop the run. The first request sends tests SIGTERM, followed by SIGKILL a second
+/// later. A second request kills them immediately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopRequest {
     /// Like SIGINT.
     Interrupt,
     /// Like SIGTERM.
     Terminate,
-    /// Nothing reads the output anymore. Handled like SIGINT, but a signal that follows is the first request: Ctrl-C often
-    /// ends the reader as well.
+    /// The reader of our output has gone away. Handled like SIGINT, except that a subsequent signal
+    /// still counts as the first request, because Ctrl-C often kills the reader too.
     ReaderLeft,
-    /// The time limit of the whole run has passed. Handled like SIGTERM, except that it is no failure.
+    /// The run's total timeout has expired. Handled like SIGTERM, except that it is not a failure.
     TotalTimeout,
 }
 

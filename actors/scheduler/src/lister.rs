@@ -1,4 +1,5 @@
-//! The thread that finds the tests for the scheduler, since no actor waits for a disk.
+//! Lists the tests for the scheduler on a dedicated thread, because actors must not block on disk
+//! I/O.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -12,14 +13,14 @@ use flotilla_messages::{Cases, Entry, Priority};
 
 /// Maximum number of tests in one message.
 const BATCH: usize = 1024;
-/// The longest time that a found test waits for others, if no executor is idle.
+/// The maximum time that a test is held back for batching, while no executor is idle.
 const WAIT: Duration = Duration::from_millis(10);
 
 /// A message from the lister to the scheduler.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub(super) enum Listing {
-    /// Further tests were found.
+    /// More tests were found.
     Found(Vec<Entry>),
     /// All tests were found.
     Ended,
@@ -27,12 +28,12 @@ pub(super) enum Listing {
     Failed(String),
 }
 
-/// Flags by which the scheduler controls the lister without messages.
+/// Shared flags that let the scheduler control the lister without sending messages.
 #[derive(Default)]
 pub(super) struct ListingDemand {
-    /// True if an executor waits for the next test.
+    /// Whether an executor is waiting for the next test.
     pub(super) wants_more: AtomicBool,
-    /// True if no further tests are needed.
+    /// Whether listing should stop.
     pub(super) stop: AtomicBool,
 }
 
@@ -46,7 +47,8 @@ pub(super) fn start(
     scheduler: Recipient<Listing>,
 ) -> io::Result<()> {
     let thread_body = move || {
-        // An entry has 24 bytes, and the scheduler takes entries faster than they are found: they cannot pile up.
+        // No backpressure is needed: an entry is only 24 bytes, and the scheduler consumes entries
+        // faster than they are listed.
         let send = |listing| scheduler.do_send(listing);
         let listed = catch_unwind(AssertUnwindSafe(|| list(&*cases, &demand, &send)));
         match listed {
@@ -61,7 +63,7 @@ pub(super) fn start(
     Ok(())
 }
 
-/// Sends all tests to the scheduler. Returns false if it stopped early because no further tests were needed.
+/// Sends all tests to the scheduler. Returns false if listing was stopped early.
 fn list(cases: &dyn Cases, demand: &ListingDemand, send: &dyn Fn(Listing)) -> bool {
     let mut batch = Vec::new();
     let mut flushed = Instant::now();
@@ -72,7 +74,8 @@ fn list(cases: &dyn Cases, demand: &ListingDemand, send: &dyn Fn(Listing)) -> bo
         batch.push(entry);
         // The flag requests one batch. The scheduler sets it again if that was not enough.
         let wants_more = demand.wants_more.swap(false, Ordering::Relaxed);
-        // After the last failures, the listing may stall for a while.
+        // Flush previously failed tests immediately, because listing may stall for a while after
+        // them.
         let is_urgent = entry.priority == Some(Priority::Failed);
         if wants_more || is_urgent || batch.len() >= BATCH || flushed.elapsed() >= WAIT {
             send(Listing::Found(std::mem::take(&mut batch)));

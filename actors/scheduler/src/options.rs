@@ -3,25 +3,26 @@
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::time::Duration;
 
-/// How a run schedules its tests. By default, nothing runs again, no number of failures ends the run, and no durations are
-/// known.
+/// How a run schedules its tests. By default, there are no reruns, no failure limit and no known
+/// durations.
 pub struct SchedulerOptions {
     /// Which results of peers are confirmed.
     pub confirm_failures: ConfirmFailures,
-    /// Which tests run again.
+    /// Which tests are rerun.
     pub reruns: Reruns,
-    /// Whether failures that the baseline has too count as expected (`--baseline-ok`).
+    /// Whether failures that also occur on the baseline are tolerated (`--baseline-ok`).
     pub baseline_ok: bool,
-    /// How many failures end the run.
+    /// How many failures stop the run.
     pub failure_limit: FailureLimit,
     /// The number of isolated attempts for a test that is suspected of killing executors.
     pub infra_retries: u32,
     /// Whether tests start in the order in which they are found (`--no-sorting`, `--shuffle`).
     pub unsorted: bool,
-    /// Whether some executors can run only some builds, so that the tests of each build need a queue of their own.
+    /// Whether some executors can only run some builds, so that each build needs separate queues.
     pub by_build: bool,
-    /// Returns how long the test with this [`history_key`](flotilla_messages::Entry::history_key) took in earlier runs.
-    /// The scheduler calls it once for each test that is found, so it must not wait for a disk.
+    /// Returns how long the test with this [`history_key`](flotilla_messages::Entry::history_key)
+    /// took in previous runs. The scheduler calls this once for every listed test, so it must not
+    /// block on disk I/O.
     pub expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
 }
 
@@ -40,49 +41,54 @@ impl Default for SchedulerOptions {
     }
 }
 
-/// Which results of peers are confirmed on another machine before they count (`--confirm-failures`).
+/// Which results from peers are confirmed on another machine before they are accepted
+/// (`--confirm-failures`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConfirmFailures {
     /// The first results of each peer, and a sample of the others.
     #[default]
     Auto,
-    /// As `Auto`, and every unexpected result.
+    /// Like `Auto`, plus every unexpected result.
     All,
-    /// None: every result of a peer counts as it is.
+    /// None. All results from peers are accepted as is.
     Off,
 }
 
-/// With [`ConfirmFailures::Auto`], all unexpected results are confirmed until this many were right. Most runs have fewer, and
-/// a broken engine should not fail every test twice.
+/// With [`ConfirmFailures::Auto`], all unexpected results are confirmed until this many have proved
+/// genuine. Most runs have fewer, and a broken engine should not have to fail every test twice.
 pub(crate) const AUTO_CONFIRMED: u32 = 20;
 
-/// The default number of attempts on its own for a test that is suspected of killing executors (`infra-retries`).
+/// The default number of isolated attempts for a test that is suspected of killing executors
+/// (`infra-retries`).
 pub const INFRA_RETRIES: u32 = 3;
 
-/// How often tests with unexpected outcomes run again, and for how many tests.
+/// How many times tests with unexpected outcomes are rerun, and for how many tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reruns {
-    /// Maximum number of attempts after the first one that counts; the first expected outcome ends them
-    /// (`--retries`). 0: no reruns. `None`: [the test's own number](flotilla_messages::TestCase::retries),
-    /// or none.
+    /// Maximum number of reruns after the first accepted attempt (`--retries`). Reruns stop at the
+    /// first expected outcome, and 0 disables them. `None` uses [the test's own retry
+    /// count](flotilla_messages::TestCase::retries), if it has one.
     pub count: Option<u32>,
-    /// Maximum number of tests that are unexpected in their first attempt (`--rerun-failures-max`). If there are more,
-    /// the engine is broken and not its tests: there are no more reruns, and the tests that waited for one have
-    /// failed.
+    /// Maximum number of tests with an unexpected first attempt (`--rerun-failures-max`). Beyond
+    /// that, the engine is assumed to be broken: reruns stop, and the tests that were waiting for
+    /// one fail.
     pub max_tests: u64,
-    /// Whether a serial test that fails beside others gets no attempt alone, because the run looks for rare failures.
+    /// Disables the solo rerun of a serial test that fails alongside other tests. Set when the run
+    /// is looking for rare failures.
     pub never_alone: bool,
 }
 
-/// The number of failures that ends a run early (`--max-fail`).
+/// The number of failures that stops a run early (`--max-fail`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FailureLimit {
-    /// The run stops at this many failures: unexpected verdicts, and flaky ones if these count. When reruns could
-    /// decide whether the limit is reached, they go first. `None`: no limit.
+    /// The run stops after this many failures: unexpected verdicts, plus flaky ones if
+    /// `flaky_counts` is set. Reruns go first when they could decide whether the limit is reached.
+    /// `None` means no limit.
     pub failures: Option<NonZeroU64>,
     /// Whether a flaky test counts as a failure.
     pub flaky_counts: bool,
-    /// The number of slots of this machine, if it must start no test after the last failure: near the limit, it gets no
-    /// tests ahead then, since it starts them before the scheduler knows how the last one ended.
+    /// The number of local slots, if no local test may start after the limit is reached. Near the
+    /// limit, no extra tests are then queued locally, since they would start before the scheduler
+    /// learns the previous result.
     pub local_slots: Option<NonZeroUsize>,
 }

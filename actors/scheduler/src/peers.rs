@@ -1,4 +1,4 @@
-//! What a run needs of the machines that help it. The cluster crate implements this.
+//! The interface between a run and its source of peers, which the cluster crate implements.
 
 use std::fmt::Debug;
 use std::path::Path;
@@ -15,39 +15,42 @@ use crate::changes::InputWatch;
 /// The parts of a run that its executors work with.
 #[derive(Clone)]
 pub struct RunParts {
-    /// Makes the case of each lease.
+    /// Builds the case for each lease.
     pub cases: Arc<dyn Cases>,
-    /// Knows which inputs have changed during the run.
+    /// Tracks which inputs have changed during the run.
     pub watch: Arc<InputWatch>,
-    /// Executors join it, and answer its leases.
+    /// The scheduler, which executors join and report their results to.
     pub scheduler: Addr<Scheduler>,
-    /// Takes the events for the reports.
+    /// Receives the events for the reporters.
     pub aggregator: Addr<ResultAggregator>,
 }
 
-/// Which tests of a run this machine takes. For the others, the run depends on peers.
+/// Which of a run's tests this machine can run. The rest depend on peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalShare {
     /// This machine can run every test, so peers only save time.
     All,
     /// This machine lacks some builds, whose tests wait for peers.
     SomeBuilds,
-    /// This machine has no slots. Its idle executor is reported as lost when no peer is left, which ends the run.
+    /// This machine has no slots. Its idle executor is reported as lost when no peer is left, which
+    /// ends the run.
     Nothing(ExecutorId),
 }
 
 /// Brings other machines into a run as executors.
 pub trait PeerSource: Debug {
-    /// Returns how often a test that is suspected of killing executors runs alone on a peer before it is given up.
+    /// Returns how many times a test that is suspected of killing executors is run in isolation on
+    /// a peer before it is abandoned.
     fn infra_retries(&self) -> u32;
 
-    /// Whether some peers may get only some of the builds.
+    /// Whether some peers may only be able to run some of the builds.
     fn has_several_platforms(&self) -> bool;
 
-    /// Whether commands such as ssh will be started on this machine. The processes that these leave are not the run's.
+    /// Whether launchers such as ssh will be spawned on this machine. Processes that they leave
+    /// behind do not belong to the run.
     fn launches_workers(&self) -> bool;
 
-    /// Begins to bring in peers for the tree at `root`. Must be called in an actix `System`.
+    /// Starts bringing in peers for the tree at `root`. Must be called in an actix `System`.
     fn start(
         self: Box<Self>,
         root: &Path,
@@ -57,7 +60,8 @@ pub trait PeerSource: Debug {
     ) -> Recipient<StopPeers>;
 }
 
-/// The run is over: say Bye to all peers. Answered when they have received it, or after a time limit.
+/// The run is over: sends `Bye` to all peers. Resolves once they have received it, or after a
+/// timeout.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct StopPeers;

@@ -1,7 +1,8 @@
-//! What is removed from the store and the workspaces: by age, by size, and when the disk is short of space.
+//! Garbage collection for the store and the workspaces: by age, by size, and when disk space is
+//! low.
 //!
-//! Any number of jobs may be running: open workspaces and pinned blobs stay. Failures are only logged, since a job that
-//! lacks room says so itself.
+//! This is safe while jobs are running, since open workspaces and pinned blobs are never removed.
+//! Failures are only logged, because a job that runs out of space reports that itself.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,24 +13,27 @@ use flotilla_os::linux::trash::remove_tree;
 use super::blobs::BlobStore;
 use super::workspace::FoundWorkspace;
 
-/// The maximum number of workspaces kept, however small they are.
+/// Maximum number of workspaces kept, regardless of their size.
 const MAX_WORKSPACES: usize = 32;
 
-/// What a peer keeps of the inputs that no job uses. The store has its own limit of size.
+/// A peer's retention policy for inputs that no job is using. The store enforces its own size
+/// limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
     /// Blobs that were not used for this long are removed.
     pub blob_age: Duration,
     /// Workspaces that were not used for this long are removed.
     pub workspace_age: Duration,
-    /// The maximum size of all workspaces in bytes. The latest one stays even if it is larger.
+    /// Maximum total size of the workspaces in bytes. The most recent one is kept even if it is
+    /// larger.
     pub workspace_limit: u64,
-    /// The bytes that must stay free on the disk; at most a twentieth of it.
+    /// Minimum free disk space in bytes, capped at 5% of the disk.
     pub free_disk: u64,
 }
 
 impl Retention {
-    /// Applies all limits to the workspaces in `work` and to the store, if it is open, and compacts packs.
+    /// Applies all limits to the workspaces in `work` and to the store, if it is open, and compacts
+    /// packs.
     pub fn clean(&self, work: &Path, store: Option<&mut BlobStore>) {
         let mut count = 0;
         let mut bytes = 0_u64;
@@ -59,7 +63,7 @@ impl Retention {
         }
     }
 
-    /// Frees the space without which no job may run.
+    /// Frees enough space to restore the minimum that jobs require.
     pub fn keep_free(&self, work: &Path, store: &mut BlobStore) {
         self.free_until(work, store, |floor| floor);
     }
@@ -77,8 +81,8 @@ impl Retention {
         lacking == 0 || lacking <= store.usage().used + workspaces()
     }
 
-    /// Frees the bytes that the inputs of all jobs still need, and space for what tests write, which is taken to be as much
-    /// as must stay free.
+    /// Frees the bytes that running jobs still need for their inputs, plus headroom for test
+    /// output, which is assumed to equal the minimum free space.
     pub fn make_room(&self, work: &Path, store: &mut BlobStore, needed: u64) {
         self.free_until(work, store, |floor| needed + 2 * floor);
     }
@@ -91,8 +95,8 @@ impl Retention {
     }
 }
 
-/// Removes what was used least recently while the disk of a path is `lacking` bytes. Workspaces go first: they can be
-/// restored without the network.
+/// Removes the least recently used data while `lacking` reports a shortfall on a path's disk.
+/// Workspaces are removed first, because they can be restored without the network.
 fn free(work: &Path, store: &mut BlobStore, lacking: impl Fn(&Path) -> u64) {
     const WHY: &str = "the disk is short of space (work.min-free-disk)";
     if lacking(work) > 0 {
@@ -133,7 +137,7 @@ mod tests {
     use std::time::SystemTime;
 
     use flotilla_messages::Fingerprint;
-    use flotilla_messages::inputs::{Digest, PackPart, Packer, Survey};
+    use flotilla_messages::inputs::{Digest, Inventory, PackPart, Packer};
 
     use super::*;
     use crate::blobs::Owner;
@@ -152,9 +156,9 @@ mod tests {
         let dir = work.join(Fingerprint([hours; 32]).to_string());
         let mut workspace = Workspace::open(&dir).unwrap();
         workspace
-            .begin(Survey {
+            .begin(Inventory {
                 bytes: 100,
-                ..Survey::default()
+                ..Inventory::default()
             })
             .unwrap();
         File::open(dir.join("lock"))

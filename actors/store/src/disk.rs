@@ -1,4 +1,4 @@
-//! What the blob store and the workspaces both need of a disk.
+//! File system helpers shared by the blob store and the workspaces.
 
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
@@ -9,7 +9,7 @@ use flotilla_os::files::{create_private_dirs, lock_error, private_options};
 /// The name of the file that is locked while its directory is in use.
 pub(crate) const LOCK: &str = "lock";
 
-/// An operation on a file or directory that the system refuses.
+/// A failed operation on a file or directory.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {doing} {}: {source}{}", path.display(), if self.is_full() { "; free some space on that disk" } else { "" })]
 pub struct DiskError {
@@ -19,7 +19,8 @@ pub struct DiskError {
 }
 
 impl DiskError {
-    /// Converts an error of the system; for `map_err`. `doing` is the operation, as a verb for the message.
+    /// Returns a function for `map_err` that wraps an I/O error. `doing` is the operation, as a
+    /// verb for the message.
     pub(crate) fn at<E: Into<io::Error>>(
         doing: &'static str,
         path: &Path,
@@ -31,7 +32,7 @@ impl DiskError {
         }
     }
 
-    /// Whether the disk has no room, or the user's quota is used up.
+    /// Whether the disk is full or the user's quota is exceeded.
     pub fn is_full(&self) -> bool {
         matches!(
             self.source.kind(),
@@ -53,12 +54,13 @@ pub(crate) fn remove_file(path: &Path) -> Result<(), DiskError> {
     }
 }
 
-/// The exclusive use of a directory, until this is dropped.
+/// An exclusive lock on a directory, released on drop.
 #[derive(Debug)]
 pub(crate) struct DirectoryLock(pub File);
 
 impl DirectoryLock {
-    /// Locks a directory, which is created if it does not exist. Returns `None` if it is locked already.
+    /// Locks a directory, which is created if it does not exist. Returns `None` if it is locked
+    /// already.
     pub fn acquire(dir: &Path) -> Result<Option<Self>, DiskError> {
         create_directory(dir)?;
         let path = dir.join(LOCK);
@@ -75,7 +77,7 @@ impl DirectoryLock {
         }
     }
 
-    /// Whether a directory is locked. If it is not, this locks it for a moment.
+    /// Whether a directory is locked. If it is not, checking locks it briefly.
     pub fn is_held(dir: &Path) -> bool {
         // The temporary `Self` unlocks the file when it is dropped.
         File::options()
@@ -87,7 +89,8 @@ impl DirectoryLock {
 
 impl Drop for DirectoryLock {
     fn drop(&mut self) {
-        // Closing is not enough: a child that is being spawned has the file open, too.
+        // Unlock explicitly: a child that is being spawned also has the file open, so closing it
+        // would not release the lock.
         if let Err(error) = self.0.unlock() {
             log::debug!("cannot unlock a directory: {error}");
         }

@@ -1,17 +1,22 @@
-//! The inputs of a run, addressed by content: from the files of a tree to a directory on another machine.
+//! Content-addressed transfer and storage of a run's inputs, from the client's checkout to a
+//! directory on another machine.
 //!
-//! A tour, in the order in which a file travels:
+//! The modules, in the order in which a file passes through them:
 //!
-//! 1. On the client, [`engine::survey`] finds the libraries that must go along with the engine.
-//! 2. [`inputs::scan`] reads the selected files into a Merkle tree, and [`inputs::Packs`] packs the blobs that a peer lacks.
-//! 3. On the peer, a [`blobs::BlobStore`] keeps these packs from run to run.
-//! 4. A [`workspace::Workspace`] is changed by differences until it matches the tree. The tests run there.
-//! 5. Afterwards, [`cleaning::Retention`] removes what is too old or too much.
+//! 1. On the client, [`engine::requirements`] finds the libraries that must be sent with the
+//!    engine.
+//! 2. [`inputs::scan`] reads the selected files into a Merkle tree, and [`inputs::Packs`] packs the
+//!    blobs that a peer lacks.
+//! 3. On the peer, a [`blobs::BlobStore`] caches these packs between runs.
+//! 4. A [`workspace::Workspace`] is updated incrementally to match the tree, and the tests run in
+//!    it.
+//! 5. Afterwards, [`cleaning::Retention`] removes whatever exceeds the age and size limits.
 //!
-//! Threads: this crate has none. Hashing and laying out use rayon's threads; callers must be on threads that may block.
+//! Threads: this crate starts none itself. Hashing and writing files use rayon's pool, and callers
+//! must be on threads that may block.
 //!
-//! Invariants: a blob is verified against its digest when it is stored and when it is laid out; a stored file is
-//! complete before it gets its name.
+//! Invariants: a blob is verified against its digest both when it is stored and when it is written
+//! to a workspace. A stored file is complete before it is renamed into place.
 
 #[cfg(target_os = "linux")]
 pub mod blobs;
@@ -40,7 +45,7 @@ const BUFFER: usize = 64 << 10;
 pub struct Findings {
     /// The number of files that were checked.
     pub files: usize,
-    /// Those that are damaged. Clients choose the names in workspaces.
+    /// The damaged files. Names in workspaces are chosen by clients, so they are untrusted.
     pub damaged: Vec<PathBuf>,
 }
 
@@ -49,8 +54,8 @@ pub fn digest_of(from: impl Read) -> io::Result<Digest> {
     copy_and_digest(from, io::sink())?
 }
 
-/// Copies to the end, and returns the digest of the bytes. The outer error is that of writing, the inner one that of
-/// reading.
+/// Copies to the end, and returns the digest of the bytes. The outer error is a write error, and
+/// the inner one a read error.
 fn copy_and_digest(mut from: impl Read, mut to: impl Write) -> io::Result<io::Result<Digest>> {
     let mut buffer = vec![0; BUFFER];
     let mut hasher = Hasher::new();

@@ -6,9 +6,11 @@
 //! run-commands reap RUN       the reaper
 //! ```
 //!
-//! With `--panic`, keys are read as in the real program, and the main thread panics when the first command has ended.
+//! With `--panic`, keys are read as in the real program, and the main thread panics when the first
+//! command has ended.
 //!
-//! The integration tests kill it to see what is left. For measurements, compare it with `xargs -P N -L 1 < FILE`.
+//! The integration tests kill it to see what is left. For measurements, compare it with
+//! `xargs -P N -L 1 < FILE`.
 
 use std::io::{self, Write};
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
-//! The cluster as one daemon sees it: what the page, `/metrics` and `peerd top` show.
+//! One daemon's view of the cluster: the data behind the web page, `/metrics` and `peerd top`.
 
-pub mod words;
+pub mod display;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,25 +13,26 @@ use flotilla_report::format::span;
 use crate::peerd::peers;
 use crate::peerd::status::latest_refusals;
 
-/// The maximum number of peers that are shown: a trusted key can make up thousands.
+/// The maximum number of peers to show, since a trusted key can invent thousands.
 const MAX_MEMBERS: usize = 200;
 
-/// All that one daemon knows at one moment.
+/// A snapshot of everything the daemon knows about the cluster.
 pub struct Cluster {
-    /// Seconds since 1970.
+    /// Unix time, in seconds.
     pub now: u64,
     /// The daemon's view of itself.
     pub own: Overview,
-    /// What the machines say that they are doing.
+    /// The activity that each machine reports.
     pub activities: Activities,
-    /// Trusted peers: first those that report, then those that are present; each part by name.
+    /// Trusted peers: first those that report activity, then those that are present, each group
+    /// sorted by name.
     pub trusted: Vec<PeerView>,
     /// Machines that are not trusted.
     pub strangers: Vec<PeerView>,
     names: BTreeMap<Fingerprint, String>,
 }
 
-/// This machine or a trusted peer. What is not known is `None`.
+/// This machine or a trusted peer. Unknown values are `None`.
 pub struct Member<'a> {
     /// The machine's key.
     pub key: Fingerprint,
@@ -41,24 +42,24 @@ pub struct Member<'a> {
     pub slots: Option<u16>,
     /// The machine's load.
     pub load: Option<Load>,
-    /// What it is doing.
+    /// The machine's reported activity.
     pub activity: Option<&'a Activity>,
-    /// The machine's state in a word.
+    /// The machine's overall state.
     pub state: MemberState,
-    /// Why it runs no tests of others, and what to do about that.
+    /// Why the machine cannot run tests for others, and how to fix that.
     pub trouble: Option<String>,
 }
 
 /// The state of a [`Member`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberState {
-    /// The machine has clients, or runs of its own.
+    /// The machine is serving clients or has local runs.
     Busy,
-    /// The machine takes tests.
+    /// The machine accepts tests.
     Ready,
-    /// The machine is usable as far as is known without a link.
+    /// The machine appears usable, but is only connected on demand.
     Spare,
-    /// The machine starts no more tests of clients.
+    /// The machine no longer starts tests for clients.
     Draining,
     /// The machine is on the network, but cannot be used.
     Unusable,
@@ -66,28 +67,28 @@ pub enum MemberState {
     Away,
 }
 
-/// A key in the tree of shortest chains, whose root is this machine.
+/// A node in the tree of shortest approval chains, rooted at this machine.
 pub struct TrustNode {
     /// The key.
     pub key: Fingerprint,
-    /// Whether it trusts this machine, in words.
-    pub returned: String,
-    /// The keys that are trusted because it approves them.
+    /// A description of whether the key trusts this machine back.
+    pub reverse_trust: String,
+    /// The keys that are trusted because this key approves them.
     pub approves: Vec<Self>,
 }
 
-/// A machine that is not trusted, or a connection that was refused.
-pub struct TurnedAway {
+/// An untrusted machine or a rejected connection.
+pub struct Rejection {
     /// The machine's name or address.
     pub who: String,
     /// The machine's key, and where and when it was seen.
     pub details: String,
-    /// The reason. Commands in it are between backticks.
+    /// The reason, with any commands in backticks.
     pub why: String,
 }
 
 impl Cluster {
-    /// Puts the answers of a daemon together.
+    /// Builds the view from the daemon's responses.
     pub fn new(now: u64, own: Overview, peers: Vec<PeerView>, activities: Activities) -> Self {
         let (mut strangers, mut trusted): (Vec<_>, Vec<_>) =
             peers.into_iter().partition(|peer| peer.chain.is_empty());
@@ -111,7 +112,8 @@ impl Cluster {
         }
     }
 
-    /// The name of a trusted key; of any other, the first digits: a stranger can call itself anything.
+    /// Returns a trusted key's name, or else the key's short fingerprint: an untrusted machine can
+    /// claim any name.
     pub fn name(&self, key: Fingerprint) -> String {
         self.names.get(&key).cloned().unwrap_or_else(|| key.short())
     }
@@ -120,7 +122,7 @@ impl Cluster {
         self.trusted.iter().take(MAX_MEMBERS)
     }
 
-    /// This machine, then the first trusted peers.
+    /// Returns this machine, followed by up to `MAX_MEMBERS` trusted peers.
     pub fn members(&self) -> Vec<Member<'_>> {
         let load = Some(self.own.load);
         let activity = Some(&self.activities.own);
@@ -144,14 +146,14 @@ impl Cluster {
             .collect()
     }
 
-    /// One of the trusted peers.
+    /// Builds the [`Member`] for a trusted peer.
     pub fn member(&self, peer: &PeerView) -> Member<'_> {
         let key = peer.fingerprint;
         let activity = self
             .activities
             .neighbours
             .iter()
-            .find_map(|(of, told)| (*of == key).then_some(told));
+            .find_map(|(of, activity)| (*of == key).then_some(activity));
         let trouble = peers::trouble(peer);
         let state = match &trouble {
             Some(_) if !peer.present => MemberState::Away,
@@ -162,23 +164,23 @@ impl Cluster {
             key,
             place: peers::address(peer).unwrap_or_default(),
             slots: peer.jobs,
-            // The last load of a silent peer says nothing about now.
+            // The last known load of a peer that no longer reports is stale.
             load: activity.and(peer.load),
             activity,
             state,
-            trouble: trouble.filter(|trouble| trouble != state.word()),
+            trouble: trouble.filter(|trouble| trouble != state.label()),
         }
     }
 
-    /// The chains to the [members](Self::members).
+    /// Returns the approval chains that lead to the [members](Self::members).
     pub fn trust(&self) -> TrustNode {
         let leaf = |key| TrustNode {
             key,
-            returned: String::new(),
+            reverse_trust: String::new(),
             approves: Vec::new(),
         };
         let mut root = TrustNode {
-            returned: "this machine".to_owned(),
+            reverse_trust: "this machine".to_owned(),
             ..leaf(self.own.fingerprint)
         };
         for peer in self.shown() {
@@ -193,16 +195,17 @@ impl Cluster {
                     });
                 &mut node.approves[at]
             });
-            end.returned = peers::returned_trust(peer, |key| self.name(*key));
+            end.reverse_trust = peers::reverse_trust(peer, |key| self.name(*key));
         }
         root
     }
 
-    /// The first strangers, then the latest refused connections.
-    pub fn turned_away(&self) -> Vec<TurnedAway> {
+    /// Returns the first few untrusted machines, followed by the most recently rejected
+    /// connections.
+    pub fn rejections(&self) -> Vec<Rejection> {
         let listed =
             |parts: [Option<String>; 2]| parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
-        let stranger = |peer: &PeerView| TurnedAway {
+        let stranger = |peer: &PeerView| Rejection {
             who: peer.name.clone().unwrap_or_else(|| "no name".to_owned()),
             details: listed([Some(peer.fingerprint.short()), peers::address(peer)]),
             why: peers::trouble(peer).unwrap_or_default(),
@@ -215,7 +218,7 @@ impl Cluster {
                     span(self.now.saturating_sub(refusal.time))
                 );
                 let details = listed([refusal.key.map(|key| self.name(key)), Some(when)]);
-                TurnedAway {
+                Rejection {
                     who: refusal.address.clone(),
                     details,
                     why: refusal.reason.clone(),
@@ -229,15 +232,15 @@ impl Cluster {
             .collect()
     }
 
-    /// A sentence about the machines that the lists leave out, if there are any.
-    pub fn left_out(&self) -> Option<String> {
+    /// Returns a note about the machines omitted from the lists, if any.
+    pub fn omitted_note(&self) -> Option<String> {
         let count = self.trusted.len().saturating_sub(MAX_MEMBERS)
             + self.strangers.len().saturating_sub(peers::MAX_STRANGERS);
         (count > 0).then(|| format!("Machines not shown: {count}. See `peerd peers --all`."))
     }
 }
 
-/// Names the machines that have a name. Those that share one also get digits of their keys.
+/// Maps keys to display names. Duplicate names are disambiguated with a fingerprint prefix.
 fn distinct_names(own: &Overview, trusted: &[PeerView]) -> BTreeMap<Fingerprint, String> {
     let all = trusted
         .iter()
@@ -261,12 +264,12 @@ fn distinct_names(own: &Overview, trusted: &[PeerView]) -> BTreeMap<Fingerprint,
 }
 
 impl Member<'_> {
-    /// The runs that were started on it.
+    /// The runs started on this machine.
     pub fn runs(&self) -> &[RunProgress] {
         self.activity.map_or(&[], |activity| &activity.runs)
     }
 
-    /// The jobs of its clients.
+    /// The jobs that this machine runs for clients.
     pub fn jobs(&self) -> &[JobActivity] {
         self.activity.map_or(&[], |activity| &activity.jobs)
     }
@@ -292,8 +295,8 @@ impl MemberState {
         }
     }
 
-    /// The state as people read it.
-    pub fn word(self) -> &'static str {
+    /// The state's display name.
+    pub fn label(self) -> &'static str {
         match self {
             Self::Busy => "busy",
             Self::Ready => "ready",

@@ -1,4 +1,5 @@
-//! The daemon's configuration, and its sources: defaults < `peerd.toml` < environment < options.
+//! Loads the daemon's configuration. In increasing precedence: defaults, `peerd.toml`, environment,
+//! `--set`.
 
 mod settings;
 
@@ -18,20 +19,21 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 use toml::Table;
 
-use crate::options::{ConfigError, SettingError, SettingKey, environment, lay, read};
+use crate::options::{ConfigError, SettingError, SettingKey, environment, merge_layers, read};
 
 pub use settings::{Log, Settings, Web};
 
-/// The file's name, in the home directory.
+/// The name of the configuration file in the home directory.
 pub const NAME: &str = "peerd.toml";
 
-/// Variables that are not settings: the home, the log level, the marker of a run's processes.
+/// Environment variables that are not settings: the home directory, the log level, and a run's
+/// process marker.
 const OTHER_VARIABLES: [&str; 3] = [
     "FLOTILLA_HOME",
     "FLOTILLA_LOG",
     flotilla_os::process::marker::VARIABLE,
 ];
-/// The prefix of the runner's variables.
+/// The prefix of `runner`'s environment variables.
 const RUNNER_PREFIX: &str = "FLOTILLA_RUNNER__";
 
 /// One `--set SECTION.KEY=VALUE`.
@@ -46,11 +48,11 @@ pub struct Set {
 pub struct PeerdConfig {
     /// The settings, merged from all layers.
     pub settings: Settings,
-    /// One line for each variable that is ignored.
+    /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
 }
 
-/// Reads the home's configuration.
+/// Loads the configuration for `home`.
 ///
 /// # Errors
 /// [`ConfigError`] if a layer is invalid.
@@ -72,7 +74,7 @@ pub fn load(
         })?);
     }
     Ok(PeerdConfig {
-        settings: lay(SECTIONS, layers)?,
+        settings: merge_layers(SECTIONS, layers)?,
         warnings,
     })
 }
@@ -94,7 +96,7 @@ pub fn help() -> String {
     text
 }
 
-/// Checks that a layer consists of settings.
+/// Validates one configuration layer.
 fn check(table: Table) -> Result<(), toml::de::Error> {
     Settings::deserialize(table).map(|_| ())
 }
@@ -102,7 +104,7 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
 impl FromStr for Set {
     type Err = SettingError;
 
-    /// `SECTION.KEY=VALUE`.
+    /// Parses `SECTION.KEY=VALUE`.
     fn from_str(text: &str) -> Result<Self, SettingError> {
         let (name, value) = text.split_once('=').ok_or(SettingError::Syntax)?;
         Ok(Self {
@@ -118,7 +120,8 @@ impl std::fmt::Display for Set {
     }
 }
 
-/// Returns the settings of the home and the environment, for a command that starts no daemon.
+/// Returns the settings from `peerd.toml` and the environment, for commands that do not start a
+/// daemon.
 ///
 /// # Errors
 /// [`ConfigError`] if a layer is invalid.
@@ -126,7 +129,8 @@ pub fn current(home: &Home) -> Result<Settings, ConfigError> {
     Ok(load(home, std::env::vars_os(), &[])?.settings)
 }
 
-/// How long the lookup of all peers' names may take together: a daemon must start without a name server, too.
+/// The total timeout for resolving all peer names, so that the daemon starts even if DNS is
+/// unavailable.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The UDP port, groups and interfaces of discovery.
@@ -149,7 +153,8 @@ pub fn udp(settings: &Discovery) -> Network {
     }
 }
 
-/// All addresses of these peers, given as `host:port`, and one warning for each that has none.
+/// Resolves peers given as `host:port`. Returns all addresses, and a warning for each peer that
+/// cannot be resolved.
 pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr>, Vec<String>) {
     let mut addresses = Vec::new();
     let mut warnings = Vec::new();
@@ -160,8 +165,8 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
             addresses.push(address);
             continue;
         }
-        // One thread for each name, as a name server that does not answer blocks for many seconds. Late threads end by
-        // themselves.
+        // Use one thread per name, because an unresponsive DNS server blocks for many seconds.
+        // Threads that miss the deadline are left to finish in the background.
         let sender = sender.clone();
         open.push(name.clone());
         std::thread::spawn(move || {
@@ -169,7 +174,7 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
                 Ok((host, Some(port))) => (host, port).to_socket_addrs().map(Vec::from_iter),
                 _ => Err(io::Error::other("expected host:port")),
             };
-            // Fails if the receiver is gone: the time is up.
+            // Fails if the deadline has passed and the receiver is gone.
             let _ = sender.send((name, found));
         });
     }

@@ -42,9 +42,9 @@ pub const SECTIONS: &[Section] = &[
 pub struct Settings {
     /// How commands on this machine reach the daemon.
     pub local: Local,
-    /// How this machine runs the tests of others.
+    /// How this machine runs tests for other machines.
     pub work: Work,
-    /// How daemons tell each other whom they trust.
+    /// How daemons exchange trust statements.
     pub status: Status,
     /// How daemons find each other.
     pub discovery: Discovery,
@@ -52,7 +52,7 @@ pub struct Settings {
     pub trust: Trust,
     /// The cluster page, and metrics.
     pub web: Web,
-    /// Where the daemon writes its log, and how much.
+    /// Where the daemon logs, and at which level.
     pub log: Log,
 }
 
@@ -62,7 +62,9 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Local {
-        /// A loopback address for runners and the peerd command of this host, in addition to the socket in the home directory [default: none]. Port 0, here and below, means any free one.
+        /// A loopback address on which local runners and peerd commands can connect, in addition to
+        /// the socket in the home directory [default: none]. Port 0, here and below, selects any
+        /// free port.
         #[serde(deserialize_with = "loopback")]
         pub address: Option<SocketAddr>,
     }
@@ -74,7 +76,7 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Status {
-        /// Address where peers exchange statements of trust; without IPv6, 0.0.0.0 is used.
+        /// Address on which peers exchange trust statements; falls back to 0.0.0.0 without IPv6.
         pub address: SocketAddr,
     }
 }
@@ -101,7 +103,7 @@ options! {
         pub peers: Vec<HostPort>,
         /// Maximum number of peers to remember.
         pub capacity: NonZeroUsize,
-        /// The name that other machines show for this one [default: the host name].
+        /// The name that other machines display for this one [default: the host name].
         pub name: Option<String>,
     }
 }
@@ -114,7 +116,7 @@ options! {
     pub struct Trust {
         /// Whether to trust keys that a trusted key approves.
         pub transitive: bool,
-        /// Maximum length of a chain of approvals; 1: only keys that are approved here.
+        /// Maximum length of an approval chain; 1 trusts only keys approved on this machine.
         pub depth: NonZeroU32,
     }
 }
@@ -130,7 +132,8 @@ options! {
         /// The address to listen on; the host must be 127.0.0.1 or ::1.
         #[serde(deserialize_with = "localhost")]
         pub address: SocketAddr,
-        /// The file with the bearer token for /metrics, relative to the home directory; mode 0600, created if it is missing.
+        /// The file with the bearer token for /metrics, relative to the home directory; mode 0600,
+        /// created if it is missing.
         pub metrics_token: PathBuf,
     }
 }
@@ -159,7 +162,7 @@ options! {
 pub enum Level {
     /// Nothing.
     Off,
-    /// Errors that end the daemon or lose something.
+    /// Errors that stop the daemon or lose data.
     Error,
     /// Problems that need attention.
     Warn,
@@ -204,7 +207,7 @@ impl Default for Discovery {
 }
 
 impl Trust {
-    /// The policy that the trust core uses.
+    /// Converts these settings to the trust core's policy.
     pub fn policy(&self) -> Policy {
         Policy {
             transitive: self.transitive,
@@ -246,7 +249,7 @@ impl Default for Log {
 }
 
 impl Level {
-    /// The filter of the crate `log`.
+    /// The corresponding filter in the `log` crate.
     pub fn filter(self) -> LevelFilter {
         match self {
             Self::Off => LevelFilter::Off,
@@ -260,7 +263,7 @@ impl Level {
 }
 
 impl HostPort {
-    /// `host:port`.
+    /// Returns the value as `host:port`.
     pub fn as_str(&self) -> &str {
         &self.0
     }

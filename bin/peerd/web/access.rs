@@ -1,8 +1,10 @@
-//! Who may read. Every local user, and every web page in their browsers, can connect.
+//! Authentication for the web server. Any local user, and any web page in their browser, can
+//! connect to it.
 //!
-//! A login is a file in the home, named by the digest of its URL: only the owner can make one, and only one request
-//! can remove it. The URL has a random *place*, the path for which the cookie is valid. Browsers send cookies to
-//! all ports of a host, so a cookie for `/` would reach any other user's server.
+//! A login is a file in the home directory, named after the digest of its URL: only the owner can
+//! create one, and only one request can remove it. The URL contains a random path segment, the
+//! *place*, to which the cookie is scoped. Browsers send cookies to every port of a host, so a
+//! cookie for `/` would leak to other users' servers.
 
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
@@ -16,7 +18,7 @@ use flotilla_messages::port::local::Question;
 use flotilla_net::trust::identity::{Home, HomeError};
 use flotilla_os::PathExt;
 use flotilla_report::format::span;
-use flotilla_report::terminal::is_capable;
+use flotilla_report::terminal::supports_escapes;
 use flotilla_sandbox::confine::is_installed;
 
 use super::page;
@@ -26,7 +28,7 @@ use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::{config, print};
 use flotilla_net::host;
 
-/// How long the URL of a login is valid.
+/// How long a login URL is valid.
 const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);
 const LOGINS: &str = "data/logins";
 const COOKIE: &str = "flotilla=";
@@ -34,13 +36,13 @@ const COOKIE: &str = "flotilla=";
 /// The secrets of a running server. Digests are compared in constant time.
 pub struct Access {
     logins: PathBuf,
-    /// Signs places. It is new at each start, which ends all sessions.
+    /// The key that signs places. It is regenerated on every start, which invalidates all sessions.
     key: [u8; 32],
     metrics: Hash,
 }
 
 impl Access {
-    /// Reads the token of `/metrics`, which is created if it is missing.
+    /// Reads the `/metrics` token, creating it if it is missing.
     pub fn new(home: &Home, token_file: &Path) -> Result<Self, CommandError> {
         Ok(Self {
             logins: home.path().join(LOGINS),
@@ -49,11 +51,12 @@ impl Access {
         })
     }
 
-    /// Uses up a login. Returns the value of `Set-Cookie` if it was valid.
+    /// Consumes a login. Returns the `Set-Cookie` value if the login was valid.
     pub fn log_in(&self, place: &str, query: &str) -> Option<String> {
         let file = self.logins.join(login_file(&format!("{place}/?{query}")));
         let is_valid = !has_expired(&file) && fs::remove_file(&file).is_ok();
-        // Without `Path`, it is valid for the place as the browser sees it, also below the prefix of a proxy.
+        // Without `Path`, the cookie is scoped to the place as the browser sees it, even behind a
+        // proxy's prefix.
         is_valid.then(|| {
             format!(
                 "{COOKIE}{}; HttpOnly; SameSite=Strict",
@@ -62,7 +65,8 @@ impl Access {
         })
     }
 
-    /// Whether a `Cookie` header has the cookie of this place. Servers on other ports can add some of the same name.
+    /// Whether a `Cookie` header contains the cookie for this place. Every cookie with the right
+    /// name is checked, because servers on other ports can add their own.
     pub fn admits_reader(&self, place: &str, cookies: &str) -> bool {
         let signature = self.signature(place);
         let mut values = cookies
@@ -71,7 +75,7 @@ impl Access {
         values.any(|value| Hash::from_hex(value).is_ok_and(|value| value == signature))
     }
 
-    /// Whether an `Authorization` header has the token of `/metrics`.
+    /// Whether an `Authorization` header contains the `/metrics` token.
     pub fn admits_scraper(&self, authorization: &str) -> bool {
         authorization
             .split_once(' ')
@@ -81,10 +85,10 @@ impl Access {
             })
     }
 
-    /// The secret by which an open page recognizes this server. Unlike the cookie, the browser never sends it, so
-    /// a process that takes the port later cannot learn it.
+    /// The secret by which an open page recognizes this server. Unlike the cookie, the browser
+    /// never sends it, so a process that takes the port later cannot learn it.
     pub fn proof(&self, place: &str) -> String {
-        // No place contains a slash, so this is nobody's cookie.
+        // No place contains a slash, so this cannot collide with a cookie.
         self.signature(&format!("{place}/proof")).to_string()
     }
 
@@ -93,10 +97,12 @@ impl Access {
     }
 }
 
-/// Returns the digest of the token of `/metrics`. Its file is created if it is missing.
+/// Returns the digest of the `/metrics` token, creating its file if it is missing.
 pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     let path = home.path().join(file);
-    // Tests run as the daemon's user, so the file's mode does not stop them. They never see the home.
+    // Tests run as the daemon's user, so file permissions do not stop them from reading a token in
+    // a system directory. The daemon's home directory is safe, because it is always hidden from
+    // them.
     if let Some(real) = path
         .ancestors()
         .find_map(|existing| existing.real_path().ok())
@@ -116,8 +122,8 @@ pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     Ok(blake3::hash(token.as_bytes()))
 }
 
-/// Makes a login at `origin`, and removes expired ones. Returns its URL and its file, whose text `content` makes
-/// of the URL.
+/// Creates a login for `origin` and removes expired ones. Returns the login's URL and file.
+/// `content` renders the file's contents from the URL.
 fn new_login(
     home: &Home,
     origin: &str,
@@ -131,7 +137,7 @@ fn new_login(
         .map(|file| file.path())
         .filter(|file| has_expired(file))
     {
-        // One that stays is still not accepted.
+        // An expired login is rejected even if it cannot be removed.
         if let Err(error) = fs::remove_file(&file) {
             log::debug!("cannot remove {}: {error}", file.display());
         }
@@ -148,7 +154,7 @@ fn login_file(login: &str) -> String {
 }
 
 fn has_expired(file: &Path) -> bool {
-    // The clock of a file server may be a little ahead.
+    // The clock of a file server may be a little ahead, so tolerate timestamps in the future.
     let age = |made: std::time::SystemTime| made.elapsed().unwrap_or_else(|ahead| ahead.duration());
     !file
         .metadata()
@@ -156,7 +162,7 @@ fn has_expired(file: &Path) -> bool {
         .is_ok_and(|made| age(made) < LOGIN_TIME)
 }
 
-/// Whether a `Host` header names loopback. Any port will do, for `ssh -L`.
+/// Whether a `Host` header is a loopback host. Any port is accepted, to support `ssh -L`.
 pub fn is_local_host(header: &str) -> bool {
     host::split(header).is_ok_and(|(host, _)| {
         ["127.0.0.1", "localhost", "::1"]
@@ -175,18 +181,18 @@ fn random_word() -> Result<String, HomeError> {
     Ok(format!("{:032x}", u128::from_le_bytes(random()?)))
 }
 
-/// Prints the URL of a new login, and opens it if there is a desktop.
+/// Prints a new login URL, and opens it if there is a desktop session.
 pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let daemon = Online::require(home)?;
-    // The question makes the neighbours report, so that the page is complete when it opens.
+    // This request prompts the neighbours to report, so that the page is complete when it opens.
     daemon.ask(async |client| client.activities().await.map_err(OnlineError::from))?;
     let mut server = page_address(home, &daemon)?;
     if let Some(port) = args.port {
         server.set_port(port.get());
     }
-    let (url, file) = new_login(home, &format!("http://{server}"), page::opener)?;
+    let (url, file) = new_login(home, &format!("http://{server}"), page::redirect_file)?;
     print(&format!("{url}\n"))?;
-    if is_capable() {
+    if supports_escapes() {
         print(&format!(
             "This URL works once and expires in {}.\n",
             span(LOGIN_TIME.as_secs())
@@ -196,16 +202,17 @@ pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let opens =
         !args.no_open && args.port.is_none() && (is_set("DISPLAY") || is_set("WAYLAND_DISPLAY"));
     if opens && let Err(error) = browse(&file) {
-        notice!("peerd: warning: cannot run xdg-open: {error}; open the URL yourself");
+        notice!("peerd: warning: cannot run xdg-open: {error}\nhelp: open the URL in your browser");
     }
     Ok(())
 }
 
-/// Opens the file of a login. The URL itself must not be an argument, which all users could read.
+/// Opens a login file in the browser. The URL must not be passed as an argument, where all users
+/// could read it.
 fn browse(file: &Path) -> io::Result<()> {
     let mut command = Command::new("xdg-open");
     command.arg(std::path::absolute(file)?).process_group(0);
-    // The command may last as long as the browser.
+    // Don't wait: the command may run as long as the browser does.
     command
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -214,7 +221,7 @@ fn browse(file: &Path) -> io::Result<()> {
         .map(drop)
 }
 
-/// Returns the address of the cluster page, which is turned on if it is off.
+/// Returns the address of the cluster page, enabling the page if necessary.
 fn page_address(home: &Home, daemon: &Online) -> Result<SocketAddr, CommandError> {
     const MAX_WAIT: Duration = Duration::from_secs(5);
     let published = || home.ports().map(|ports| ports?.web);
@@ -231,7 +238,7 @@ fn page_address(home: &Home, daemon: &Online) -> Result<SocketAddr, CommandError
     while asked.elapsed() < MAX_WAIT {
         if let Some(address) = published()? {
             notice!(
-                "peerd: the cluster page is on until the daemon ends; to keep it on, set web.enabled in {}",
+                "peerd: the cluster page is on until the daemon exits; to keep it on, set web.enabled in {}",
                 config::NAME
             );
             return Ok(address);

@@ -1,4 +1,5 @@
-//! `/metrics`. A daemon reports only on itself, so sums over daemons count nothing twice, and no peer chooses a label.
+//! The `/metrics` endpoint. A daemon reports only on itself, so summing over daemons counts nothing
+//! twice, and peers cannot inject labels.
 
 use flotilla_messages::port::activity::Activity;
 use flotilla_messages::port::local::Overview;
@@ -117,7 +118,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
         .collect();
     let peers = MemberState::ALL.map(|state| {
         (
-            state.word(),
+            state.label(),
             states.iter().filter(|one| **one == state).count(),
         )
     });
@@ -178,7 +179,7 @@ fn counters(label: &'static str, values: &[(&str, u64)]) -> ByLabel<Counter> {
     family
 }
 
-/// The table in `docs/reference/metrics.md`, made of what a scrape returns.
+/// The table in `docs/reference/metrics.md`, generated from a scrape.
 #[cfg(test)]
 pub fn table_of_metrics() -> String {
     let text = text(&crate::peerd::snapshots::cluster("v8"));

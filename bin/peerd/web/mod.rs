@@ -1,7 +1,8 @@
-//! The cluster page and `/metrics`, on loopback. Both are read-only.
+//! The web server for the cluster page and `/metrics`. It is read-only and listens on loopback.
 //!
-//! The page is rendered once for all readers, each of whom is sent the parts that have changed. The number of connections is
-//! limited, and those that have shown no secret give way, so that they cannot keep a reader out.
+//! The page is rendered once for all readers, and each reader is sent the parts that have changed.
+//! The number of connections is limited. Unauthenticated connections are evicted first, so that
+//! they cannot lock a reader out.
 
 mod access;
 mod metrics;
@@ -45,25 +46,26 @@ const STYLE: &str = concat!(
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 const NO_TOKEN: &str = "Bearer token missing or wrong. It is in data/metrics.token in peerd's home, \
-                        unless web.metrics-token names another file.\n";
-/// The whole stream of one reader too many. An error status would keep the browser from trying again.
+                        unless web.metrics-token specifies another file.\n";
+/// The entire event stream for a reader over the limit. An error status would stop the browser from
+/// retrying.
 const FULL: &str = "event: full\ndata:\n\n";
 
-/// A server that has its port and its secrets, and does not answer yet.
+/// A server that has bound its port and loaded its secrets, but is not serving yet.
 pub struct WebServer {
     listener: TcpListener,
     address: SocketAddr,
     access: Access,
 }
 
-/// What all requests share.
+/// State shared by all requests.
 struct Site {
     access: Access,
     feed: Feed,
 }
 
 impl WebServer {
-    /// Opens the port.
+    /// Binds the port.
     pub fn bind(home: &Home, settings: &config::Web) -> Result<Self, CommandError> {
         let access = Access::new(home, &settings.metrics_token)?;
         let failed = |source| ServeError::Listen {
@@ -84,7 +86,7 @@ impl WebServer {
         self.address
     }
 
-    /// Begins to answer, on threads of its own. Must be called in an actix `System`.
+    /// Starts serving on dedicated threads. Must be called within an actix `System`.
     pub fn start(self, observer: Observer) -> Result<ServerHandle, ServeError> {
         let address = self.address;
         let site = Data::new(Site {
@@ -92,7 +94,7 @@ impl WebServer {
             feed: Feed::new(observer),
         });
         let shared = site.clone();
-        let seats = Seats::default();
+        let connections = Connections::default();
         let server = HttpServer::new(move || {
             App::new()
                 .app_data(shared.clone())
@@ -100,17 +102,17 @@ impl WebServer {
         })
         .workers(1)
         .disable_signals()
-        // A connection must be accepted before another one can give way to it.
+        // A new connection must be accepted before another can be evicted for it.
         .max_connections(MAX_CONNECTIONS + 1)
-        // Neither idle connections nor readers that have left keep their seats.
+        // Don't let idle connections or disconnected readers count against the limit.
         .keep_alive(KeepAlive::Disabled)
         .h1_allow_half_closed(false)
         .on_connect(move |socket, data| {
-            if let Some(Ok(seat)) = socket
+            if let Some(Ok(connection)) = socket
                 .downcast_ref::<actix_rt::net::TcpStream>()
-                .map(|socket| seats.take(socket.as_fd()))
+                .map(|socket| connections.register(socket.as_fd()))
             {
-                data.insert(seat);
+                data.insert(connection);
             }
         })
         .listen(self.listener)
@@ -133,11 +135,11 @@ impl WebServer {
 }
 
 async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
-    let Some(seat) = request.conn_data::<Arc<Seat>>() else {
+    let Some(connection) = request.conn_data::<Arc<Connection>>() else {
         return answer(StatusCode::SERVICE_UNAVAILABLE, TEXT)
             .body("peerd has too many open files.\n");
     };
-    seat.ask();
+    connection.record_request();
     if !is_local_host(&value(&request, header::HOST)) {
         return answer(StatusCode::MISDIRECTED_REQUEST, TEXT)
             .body("Host must be 127.0.0.1, localhost or [::1].\n");
@@ -153,7 +155,7 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
     };
     let ok = |kind| answer(StatusCode::OK, kind);
     let ending = || answer(StatusCode::SERVICE_UNAVAILABLE, TEXT).body("peerd is shutting down.\n");
-    let locked = || answer(StatusCode::FORBIDDEN, HTML).body(page::locked());
+    let login_required = || answer(StatusCode::FORBIDDEN, HTML).body(page::login_required());
     match request.path().split('/').skip(1).collect::<Vec<_>>()[..] {
         ["page.css"] => ok("text/css; charset=utf-8").body(STYLE),
         ["page.js"] => ok("text/javascript; charset=utf-8").body(include_str!("page.js")),
@@ -163,7 +165,7 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
                 .access
                 .admits_scraper(&value(&request, header::AUTHORIZATION)) =>
         {
-            seat.keep();
+            connection.mark_authenticated();
             site.feed.cluster().await.map_or_else(ending, |cluster| {
                 ok(metrics::CONTENT_TYPE).body(metrics::text(&cluster))
             })
@@ -172,31 +174,32 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
             .insert_header((header::WWW_AUTHENTICATE, "Bearer"))
             .body(NO_TOKEN),
         [place, "events"] if is_reader(place) => {
-            seat.keep();
+            connection.mark_authenticated();
             let Some(events) = site.feed.events(&site.access.proof(place)) else {
                 return ok("text/event-stream").body(FULL);
             };
-            // The header keeps nginx from holding events back.
+            // This header stops nginx from buffering events.
             ok("text/event-stream")
                 .insert_header(("x-accel-buffering", "no"))
                 .streaming(events)
         }
         [place, ""] if is_reader(place) => {
-            seat.keep();
+            connection.mark_authenticated();
             site.feed.cluster().await.map_or_else(ending, |cluster| {
                 ok(HTML).body(page::whole(&cluster, &site.access.proof(place)))
             })
         }
-        // No redirect: after one that began on another site or in a file, browsers withhold a strict cookie.
+        // Don't redirect: browsers withhold a strict cookie after a redirect that started on
+        // another site or in a file.
         [place, ""] => site
             .access
             .log_in(place, request.query_string())
-            .map_or_else(locked, |cookie| {
+            .map_or_else(login_required, |cookie| {
                 ok(HTML)
                     .insert_header((header::SET_COOKIE, cookie))
-                    .body(page::entering())
+                    .body(page::after_login())
             }),
-        [""] | [_, "events"] => locked(),
+        [""] | [_, "events"] => login_required(),
         _ => answer(StatusCode::NOT_FOUND, TEXT).body("Page not found.\n"),
     }
 }
@@ -227,13 +230,14 @@ fn answer(status: StatusCode, content_type: &'static str) -> HttpResponseBuilder
 
 /// The time between updates.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
-/// The time between samples for the last hour while nobody reads.
+/// The sampling interval for the hourly charts while there are no readers.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The source of the page.
+/// Produces the page updates for all readers.
 struct Feed {
     observer: Observer,
-    /// One server-sent event for each part of the page. A slow reader skips versions, so nothing piles up.
+    /// One server-sent event for each part of the page. A slow reader skips versions, so nothing
+    /// piles up.
     parts: watch::Sender<Vec<Bytes>>,
     first_reader: Notify,
 }
@@ -248,7 +252,7 @@ impl Feed {
         }
     }
 
-    /// Returns the cluster at this moment; `None` once the daemon shuts down.
+    /// Returns a snapshot of the cluster; `None` once the daemon shuts down.
     pub async fn cluster(&self) -> Option<Cluster> {
         let (own, peers) = self.observer.status().await?;
         Some(Cluster::new(
@@ -259,14 +263,14 @@ impl Feed {
         ))
     }
 
-    /// Updates the readers and the last hour until the daemon shuts down.
+    /// Updates the readers and the hourly samples until the daemon shuts down.
     pub async fn run(&self) {
         while let Some(pause) = self.update().await {
             let _ = tokio::time::timeout(pause, self.first_reader.notified()).await;
         }
     }
 
-    /// Returns the time until the next update.
+    /// Performs one update and returns the delay until the next.
     async fn update(&self) -> Option<Duration> {
         if self.parts.is_closed() {
             return self.observer.activities().await.map(|_| SAMPLE_INTERVAL);
@@ -277,11 +281,12 @@ impl Feed {
                 .map(|part| server_sent_event(&part.0))
                 .into(),
         );
-        // Among thousands of machines, updates become rarer rather than a burden.
+        // With thousands of machines, update less often to limit the rendering cost.
         Some((start.elapsed() * 20).clamp(UPDATE_INTERVAL, SAMPLE_INTERVAL))
     }
 
-    /// Returns the events of one reader: `proof`, all parts, then those that change. `None` if there are too many readers.
+    /// Returns a reader's event stream: `proof`, then all parts, then each part that changes.
+    /// `None` if there are too many readers.
     pub fn events(
         &self,
         proof: &str,
@@ -313,63 +318,64 @@ fn server_sent_event(html: &str) -> Bytes {
 
 /// The maximum number of connections.
 const MAX_CONNECTIONS: usize = 32;
-/// How many of them may be streams of events. The rest stay free for `/metrics` and logins.
+/// How many connections may be event streams. The rest stay free for `/metrics` and logins.
 const MAX_STREAMS: usize = 24;
 
 /// The connections, oldest first.
 #[derive(Default)]
-struct Seats(Mutex<Vec<Weak<Seat>>>);
+struct Connections(Mutex<Vec<Weak<Connection>>>);
 
-/// The place of one connection, until this is dropped.
-pub struct Seat {
-    /// A second descriptor, because the server has no way to close a connection.
+/// A tracked connection, which counts against the limit until it is dropped.
+pub struct Connection {
+    /// A duplicate descriptor, because the server offers no way to close a connection.
     socket: TcpStream,
-    is_kept: AtomicBool,
-    has_asked: AtomicBool,
+    is_authenticated: AtomicBool,
+    has_request: AtomicBool,
 }
 
-impl Seats {
-    /// Seats a connection. If that is one too many, the oldest one that is not kept is closed, which may be this one.
-    pub fn take(&self, socket: BorrowedFd<'_>) -> io::Result<Arc<Seat>> {
-        let seat = Arc::new(Seat {
+impl Connections {
+    /// Registers a connection. If that exceeds the limit, closes the oldest unauthenticated
+    /// connection, which may be this one.
+    pub fn register(&self, socket: BorrowedFd<'_>) -> io::Result<Arc<Connection>> {
+        let connection = Arc::new(Connection {
             socket: socket.try_clone_to_owned()?.into(),
-            is_kept: false.into(),
-            has_asked: false.into(),
+            is_authenticated: false.into(),
+            has_request: false.into(),
         });
-        let mut seats = flotilla_os::lock(&self.0);
-        let mut taken: Vec<_> = seats
+        let mut connections = flotilla_os::lock(&self.0);
+        let mut taken: Vec<_> = connections
             .iter()
             .filter_map(Weak::upgrade)
-            .chain([Arc::clone(&seat)])
+            .chain([Arc::clone(&connection)])
             .collect();
         if taken.len() > MAX_CONNECTIONS
             && let Some(at) = taken
                 .iter()
-                .position(|seat| !seat.is_kept.load(Ordering::Relaxed))
+                .position(|connection| !connection.is_authenticated.load(Ordering::Relaxed))
         {
             taken.remove(at).close();
         }
-        *seats = taken.iter().map(Arc::downgrade).collect();
-        Ok(seat)
+        *connections = taken.iter().map(Arc::downgrade).collect();
+        Ok(connection)
     }
 }
 
-impl Seat {
-    /// Notes a request. A second one closes the connection: the server would queue megabytes of them for a client that
-    /// does not read.
-    pub fn ask(&self) {
-        if self.has_asked.swap(true, Ordering::Relaxed) {
+impl Connection {
+    /// Records a request. A second request closes the connection, because the server would queue
+    /// megabytes of them for a client that does not read.
+    pub fn record_request(&self) {
+        if self.has_request.swap(true, Ordering::Relaxed) {
             self.close();
         }
     }
 
     fn close(&self) {
-        // This fails only if the other side has left already.
+        // This fails only if the client has already disconnected.
         let _ = self.socket.shutdown(Shutdown::Both);
     }
 
-    /// From now on, the connection does not give way.
-    pub fn keep(&self) {
-        self.is_kept.store(true, Ordering::Relaxed);
+    /// Protects the connection from eviction.
+    pub fn mark_authenticated(&self) {
+        self.is_authenticated.store(true, Ordering::Relaxed);
     }
 }

@@ -1,7 +1,7 @@
 // Keeps the page up to date. Each event after the first is the HTML of one part; the daemon has escaped it.
 
-// The clock is a part, so a daemon that works is never silent for this long.
-const PATIENCE_MS = 12_000;
+// The clock is one of the parts, so a healthy daemon is never silent for this long.
+const STALE_AFTER_MS = 12_000;
 const SILENT = "Out of date: peerd is not responding";
 
 const live = document.getElementById("live");
@@ -9,7 +9,7 @@ const pause = document.getElementById("pause");
 let events, silence;
 let paused = false;
 
-// Changes only what differs, so that focus, selection and the place of a screen reader stay.
+// Patches only what differs, to preserve focus, selection and a screen reader's position.
 function update(old, fresh) {
   if (old.isEqualNode(fresh)) return;
   if (old.nodeName !== fresh.nodeName) return old.replaceWith(fresh);
@@ -31,18 +31,18 @@ function show(tone, text) {
   live.className = tone;
 }
 
-function expectNews() {
+function resetStaleTimer() {
   clearTimeout(silence);
-  silence = setTimeout(() => show("bad", SILENT), PATIENCE_MS);
+  silence = setTimeout(() => show("bad", SILENT), STALE_AFTER_MS);
 }
 
 function connect() {
   events?.close();
   clearTimeout(silence);
-  // A browser has only six connections for all tabs of a server.
+  // A browser allows only six connections per server, shared by all tabs.
   if (paused || document.hidden) return show("neutral", "Paused");
   show("neutral", "Connecting");
-  expectNews();
+  resetStaleTimer();
   events = new EventSource("events");
   // Once the daemon stops, any local user can take its port. So each connection, including those that the browser
   // reopens by itself, must begin with the secret that came with this page.
@@ -60,7 +60,7 @@ function connect() {
     const part = template.content.firstElementChild;
     update(document.getElementById(part.id), part);
     show("good", "Live");
-    expectNews();
+    resetStaleTimer();
   };
   events.addEventListener("full", () => (trouble = "Out of date: too many open tabs"));
   events.onerror = () => {

@@ -1,4 +1,5 @@
-//! The templates. URLs are relative, so that a proxy can serve the page below any prefix.
+//! HTML templates for the cluster page. URLs are relative, so that a proxy can serve the page under
+//! any prefix.
 
 use std::time::{Duration, SystemTime};
 
@@ -6,10 +7,11 @@ use flotilla_messages::port::activity::RunProgress;
 use flotilla_report::format::time;
 use maud::{DOCTYPE, Markup, html};
 
-use crate::peerd::cluster::words::{self, HourChart};
+use crate::peerd::cluster::display::{self, HourChart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 
-/// The page, complete without its script. The script accepts only streams that begin with `proof`.
+/// The full page, which also works without JavaScript. The script only accepts streams that start
+/// with `proof`.
 pub fn whole(cluster: &Cluster, proof: &str) -> String {
     let [clock, warnings, hour, runs, machines, trust, refused] = parts(cluster);
     let name = cluster.name(cluster.own.fingerprint);
@@ -32,17 +34,17 @@ pub fn whole(cluster: &Cluster, proof: &str) -> String {
     )
 }
 
-/// The parts that change. Each is one element, and replaces the one with its id.
+/// The parts that change. Each is a single element that replaces the element with the same id.
 pub fn parts(cluster: &Cluster) -> [Markup; 7] {
     let members = cluster.members();
     let now = time(SystemTime::UNIX_EPOCH + Duration::from_secs(cluster.now));
     [
-        html! { p #clock .muted { (words::daemon(cluster)) " · " time { (now) } " UTC" } },
+        html! { p #clock .muted { (display::daemon(cluster)) " · " time { (now) } " UTC" } },
         html! { div #warnings { @for text in &cluster.own.warnings { p.note.warn { (with_code(text)) } } } },
         html! {
             section #hour {
                 h2.unseen { "Now and in the last hour" }
-                @for one in words::charts(cluster, &members) { (chart(&one, &words::period(cluster))) }
+                @for one in display::charts(cluster, &members) { (chart(&one, &display::period(cluster))) }
             }
         },
         runs(cluster, &members),
@@ -52,7 +54,7 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
                 h2 { "Trust" }
                 p.muted { "The shortest chain of approvals from this machine to each peer." }
                 div.graph tabindex="0" role="group" aria-label="Approval chains" {
-                    ul { (chains(cluster, &cluster.trust())) }
+                    ul { (trust_tree(cluster, &cluster.trust())) }
                 }
             }
         },
@@ -60,8 +62,8 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
     ]
 }
 
-/// What a browser without a valid login sees.
-pub fn locked() -> String {
+/// The page shown to a browser without a valid login.
+pub fn login_required() -> String {
     let body = html! {
         main.card.alone {
             h1 { "Login link missing or expired" }
@@ -72,8 +74,8 @@ pub fn locked() -> String {
     document("Not logged in", &html! {}, &body)
 }
 
-/// Leads from a login to the page.
-pub fn entering() -> String {
+/// The page that forwards to the cluster page after a login.
+pub fn after_login() -> String {
     document(
         "Logged in",
         &refresh("./"),
@@ -81,8 +83,8 @@ pub fn entering() -> String {
     )
 }
 
-/// A file that leads a browser to this URL.
-pub fn opener(url: &str) -> String {
+/// An HTML file that redirects the browser to `url`.
+pub fn redirect_file(url: &str) -> String {
     html! { (DOCTYPE) title { "Flotilla" } (refresh(url)) a href=(url) { "Log in" } }.0
 }
 
@@ -114,17 +116,18 @@ fn chart(chart: &HourChart, period: &str) -> Markup {
     html! {
         div.card {
             h3 { (chart.title) }
-            p { strong { (words::rounded(chart.now)) } " " span.muted { (chart.of) } }
+            p { strong { (display::rounded(chart.now)) } " " span.muted { (chart.of) } }
             svg viewBox=(size) preserveAspectRatio="none" aria-hidden="true" {
                 path.area d=(area) {}
                 path.line d=(line) {}
             }
-            p.axis { span { (period) } " " span { "peak " (words::rounded(chart.peak())) } }
+            p.axis { span { (period) } " " span { "peak " (display::rounded(chart.peak())) } }
         }
     }
 }
 
-/// The SVG paths of a chart's line and of the area below it. Both have gaps where values are missing.
+/// The SVG paths of a chart's line and of the area below it. Both have gaps where values are
+/// missing.
 fn outlines(values: &[Option<f32>], peak: f32) -> (String, String) {
     let height = |value: &f32| 100 - (100.0 * value / peak.max(1.0)) as i32;
     let mut line = String::new();
@@ -153,7 +156,7 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
         section #runs .card {
             h2 { "Runs" }
             @if members.iter().all(|member| member.runs().is_empty()) {
-                p.muted { (words::NO_RUNS) }
+                p.muted { (display::NO_RUNS) }
             } @else {
                 ul {
                     @for member in members {
@@ -168,17 +171,17 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
 fn run(machine: &str, run: &RunProgress) -> Markup {
     html! {
         li {
-            p { b { (words::subject(&run.subject)) } span.muted { " from " (machine) } }
-            (bar(run.total.map_or(0.0, |total| words::fraction(run.finished, total))))
+            p { b { (display::subject(&run.subject)) } span.muted { " from " (machine) } }
+            (bar(run.total.map_or(0.0, |total| display::fraction(run.finished, total))))
             p.progress {
                 @if run.unexpected > 0 { span.badge.bad { (run.unexpected) " unexpected" } " " }
-                (words::progress(run))
+                (display::progress(run))
             }
         }
     }
 }
 
-/// A picture of a number that stands beside it.
+/// A decorative bar for the number shown next to it.
 fn bar(fraction: f32) -> Markup {
     html! { svg.bar aria-hidden="true" { rect width=(format!("{:.1}%", fraction * 100.0)) height="100%" {} } }
 }
@@ -190,14 +193,14 @@ fn machines(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
             table aria-labelledby="machines-title" {
                 thead { tr {
                     @for title in ["Machine", "State", "Work"] { th scope="col" { (title) } }
-                    @for title in words::COLUMNS { th.number scope="col" { (title) } }
+                    @for title in display::COLUMNS { th.number scope="col" { (title) } }
                 } }
                 tbody { @for member in members { (machine(cluster, member)) } }
             }
             @if cluster.trusted.is_empty() {
                 p.note { (with_code("To add a machine, run `peerd pair` on both machines.")) }
             }
-            @if let Some(rest) = cluster.left_out() { p.note { (with_code(&rest)) } }
+            @if let Some(rest) = cluster.omitted_note() { p.note { (with_code(&rest)) } }
         }
     }
 }
@@ -210,32 +213,34 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
         MemberState::Unusable => "bad",
         MemberState::Spare | MemberState::Away => "neutral",
     };
-    let used = member
-        .activity
-        .zip(member.slots)
-        .map(|(activity, slots)| bar(words::fraction(activity.tests.running.into(), slots.into())));
+    let used = member.activity.zip(member.slots).map(|(activity, slots)| {
+        bar(display::fraction(
+            activity.tests.running.into(),
+            slots.into(),
+        ))
+    });
     let store = member.activity.and_then(|activity| activity.store);
     let below = [
         used,
         None,
         None,
         None,
-        store.map(|store| html! { small { "of " (words::store_size(store.limit)) } }),
+        store.map(|store| html! { small { "of " (display::store_size(store.limit)) } }),
     ];
     html! {
         tr {
             th scope="row" { b { (cluster.name(member.key)) } small { (member.place) } }
-            td.state { span.badge.(tone) { (member.state.word()) } }
+            td.state { span.badge.(tone) { (member.state.label()) } }
             td.work {
                 @if let Some(trouble) = &member.trouble { p.muted { (with_code(trouble)) } }
-                @for (what, stage) in words::work(cluster, member) { p { (what) " " span.muted { (stage) } } }
+                @for (what, stage) in display::work(cluster, member) { p { (what) " " span.muted { (stage) } } }
             }
-            @for ((title, number), below) in words::COLUMNS.iter().zip(words::numbers(member)).zip(below) {
+            @for ((title, number), below) in display::COLUMNS.iter().zip(display::numbers(member)).zip(below) {
                 td.number data-title=(title) {
                     @if let Some(number) = number {
                         (number)
                     } @else {
-                        span.muted role="img" aria-label="unknown" { (words::UNKNOWN) }
+                        span.muted role="img" aria-label="unknown" { (display::UNKNOWN) }
                     }
                     (below.unwrap_or_default())
                 }
@@ -245,14 +250,14 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
 }
 
 /// Nested lists, which the stylesheet draws as a graph.
-fn chains(cluster: &Cluster, node: &TrustNode) -> Markup {
+fn trust_tree(cluster: &Cluster, node: &TrustNode) -> Markup {
     let name = cluster.name(node.key);
     html! {
         li {
-            div.node title=(node.key) { b { (name) } small { (node.returned) } }
+            div.node title=(node.key) { b { (name) } small { (node.reverse_trust) } }
             @if !node.approves.is_empty() {
                 ul aria-label={ "approved by " (name) } {
-                    @for next in &node.approves { (chains(cluster, next)) }
+                    @for next in &node.approves { (trust_tree(cluster, next)) }
                 }
             }
         }
@@ -260,12 +265,12 @@ fn chains(cluster: &Cluster, node: &TrustNode) -> Markup {
 }
 
 fn refused(cluster: &Cluster) -> Markup {
-    let all = cluster.turned_away();
+    let all = cluster.rejections();
     html! {
         section #refused .card {
             h2 { "Refused" }
             @if all.is_empty() {
-                p.muted { (words::NO_REFUSALS) }
+                p.muted { (display::NO_REFUSALS) }
             } @else {
                 p.muted { "Untrusted machines (names unverified) and recently refused connections." }
                 ul {
@@ -276,7 +281,7 @@ fn refused(cluster: &Cluster) -> Markup {
     }
 }
 
-/// Shows what is between backticks as code.
+/// Renders text between backticks as code.
 fn with_code(text: &str) -> Markup {
     html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
 }

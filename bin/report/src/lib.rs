@@ -1,24 +1,26 @@
-//! How a run looks to people and to programs, and how it is recorded.
+//! Flotilla's reporters: console output, report files, and the recording and replay of runs.
 //!
-//! Everything here consumes the [events](flotilla_messages::Event) of a run through the trait
-//! [`Reporter`](flotilla_messages::Reporter). No reporter knows who produces the events, so the replay of a record gives
-//! the same output as the run did.
+//! Everything here consumes a run's [events](flotilla_messages::Event) through the
+//! [`Reporter`](flotilla_messages::Reporter) trait. Reporters do not know where the events come
+//! from, so replaying a recorded run produces the same output as the original.
 //!
-//! # A tour
+//! # Modules
 //!
-//! Each part imports only those above it, and `console` and `files` do not import each other.
+//! Each module imports only those listed above it, and `console` and `files` do not import each
+//! other.
 //!
-//! - `text` formats numbers, and writes to a [`Console`].
-//! - [`record`] turns events into the lines of an event log, keeps logs as records, and turns them into events again.
-//! - `results` has what the next two both say about a run, and their [`Context`].
-//! - `console` prints a run. It has one *style* of progress (`-p`): [`Bar`] on a terminal, [`Plain`] elsewhere, or one of
-//!   V8's and Node's. The first two show failures as [`Blocks`]. [`Header`] and [`Ending`] print the first and the last
-//!   lines in every style.
-//! - `files` has [`Json`], [`Junit`] and the other reports for programs. They take their files from [`ReportFiles`], which
-//!   checks them before the run and knows afterwards whether all were written.
-//! - [`why`], [`diff`], [`page_of`] and [`trace_of`] explain a run that is over.
+//! - `text` formats numbers and writes to a [`Console`].
+//! - [`record`] serialises events to an event log, stores logs as run records, and reads them back.
+//! - `results` contains the formatting that `console` and `files` share, and their [`Context`].
+//! - `console` prints a run in one progress *style* (`-p`): [`Bar`] on a terminal, [`Plain`]
+//!   elsewhere, or one of V8's and Node's styles. `Bar` and `Plain` show failures as [`Blocks`].
+//!   [`Header`] and [`Footer`] print the first and last lines in every style.
+//! - `files` contains [`Json`], [`Junit`] and the other machine-readable reports. They obtain their
+//!   files from [`ReportFiles`], which validates them before the run and tracks whether all were
+//!   written.
+//! - [`why`], [`diff`], [`page_of`] and [`trace_of`] analyse a finished run.
 //!
-//! What tests print is not trusted: it passes through [`printable`] before it reaches a terminal.
+//! Test output is untrusted: it passes through [`printable`] before it reaches a terminal.
 
 #![warn(
     clippy::print_stdout,
@@ -39,9 +41,9 @@ mod results;
 mod tests;
 pub mod why;
 
-pub use console::blocks::{Blocks, Novelty};
-pub use console::echo::{Commands, PassOn, WithoutOutput};
-pub use console::ending::Ending;
+pub use console::blocks::{Blocks, HistoryNote};
+pub use console::echo::{Commands, OutputForwarder, WithoutOutput};
+pub use console::footer::Footer;
 pub use console::header::{Header, name_part, overview, random_order};
 pub use console::known::KnownFailures;
 pub use console::matrix::{Matrix, MatrixReporter};
@@ -66,7 +68,7 @@ pub use record::Rerun;
 pub use results::choices::{ProgressStyle, ShowOutput};
 pub use results::compiled::FailedFiles;
 pub use results::context::{BlockCount, Context, Reported, ShownOutput};
-pub use results::slowest::CUTOFF;
+pub use results::slowest::DEFAULT_SLOW_TESTS_CUTOFF;
 pub use results::summary::summary_line;
 pub use text::notice::for_stderr;
 pub use text::stream::{Console, Style};

@@ -1,4 +1,4 @@
-//! Asks an engine for its version.
+//! Queries an engine for its version.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,39 +9,39 @@ use flotilla_messages::{Exit, ListCommand, ListRunner};
 
 use crate::request::Request;
 
-/// How long an engine may take on this machine. The run waits for it.
+/// The timeout for the version command on this machine. The run is blocked until the command exits.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why the answer of an engine says nothing about its version.
+/// Why an engine's output cannot be used to identify its version.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unusable {
+pub(crate) enum VersionQueryError {
     #[error("{0}")]
     NotStarted(String),
-    #[error("it does not end in {} s", TIMEOUT.as_secs())]
+    #[error("it times out after {} s", TIMEOUT.as_secs())]
     Hangs,
     #[error("it prints more than {} bytes", VersionAnswer::MAX_BYTES)]
     TooLong,
     #[error("it prints nothing")]
     Silent,
-    #[error("it ends with {0}")]
+    #[error("it exits with {0}")]
     Fails(Exit),
     #[error("it prints something else each time")]
     #[cfg(target_os = "linux")]
     Varies,
 }
 
-/// Returns the arguments with which an engine prints its version; none if it must not be asked.
+/// Returns the arguments that make an engine print its version. Empty if the query is disabled.
 pub(crate) fn version_args(request: &Request) -> Vec<String> {
     let configured = request.machines.fingerprint_args.clone();
     configured.unwrap_or_else(|| vec!["--version".into()])
 }
 
-/// Asks an engine for its version.
-pub(crate) fn ask(
+/// Runs an engine with `args` and returns the version that it prints.
+pub(crate) fn query_version(
     runner: &dyn ListRunner,
     engine: &Path,
     args: &[String],
-) -> Result<VersionAnswer, Unusable> {
+) -> Result<VersionAnswer, VersionQueryError> {
     let mut argv = vec![engine.as_os_str().to_owned()];
     argv.extend(args.iter().map(Into::into));
     let command = ListCommand {
@@ -52,14 +52,14 @@ pub(crate) fn ask(
         max_output: VersionAnswer::MAX_BYTES,
     };
     let output = runner.run(&command);
-    let output = output.map_err(|error| Unusable::NotStarted(error.to_string()))?;
+    let output = output.map_err(|error| VersionQueryError::NotStarted(error.to_string()))?;
     let answer = VersionAnswer::new(output.exit, &output.stdout, &output.stderr);
     match output.exit {
-        _ if output.timed_out => Err(Unusable::Hangs),
-        _ if output.too_long => Err(Unusable::TooLong),
-        // With 126 and 127, the program behind a script is missing here.
+        _ if output.timed_out => Err(VersionQueryError::Hangs),
+        _ if output.too_long => Err(VersionQueryError::TooLong),
+        // Exit codes 126 and 127 mean that a wrapper script could not start the real engine.
         Exit::Code(0..126) if !answer.text.is_empty() => Ok(answer),
-        Exit::Code(0) => Err(Unusable::Silent),
-        exit => Err(Unusable::Fails(exit)),
+        Exit::Code(0) => Err(VersionQueryError::Silent),
+        exit => Err(VersionQueryError::Fails(exit)),
     }
 }

@@ -1,28 +1,29 @@
-//! The commands by which `runner` and `peerd` start themselves as a helper process.
+//! The command lines that `runner` and `peerd` use to re-execute themselves as helper processes.
 
 use std::ffi::OsString;
 use std::path::Path;
 
-/// The first argument that makes a program the built-in shell. `shell` alone may be the name of a suite.
+/// The first argument that selects the built-in shell. A bare `shell` could be the name of a suite.
 pub const SHELL: &str = "--subcommand=shell";
-/// The first argument that makes a program the reaper; internal.
+/// The first argument that selects the reaper. Internal.
 pub const REAPER: &str = "--reaper";
-/// The first argument that makes a program a job process or its supervisor; internal.
+/// The first argument that selects a job process or its supervisor. Internal.
 pub const JOB_PROCESS: &str = "--job-process";
-/// The first argument that makes a program the init process of `--sandbox`; internal.
+/// The first argument that selects the init process of `--sandbox`. Internal.
 pub const SANDBOX_INIT: &str = "--sandbox-init";
 
-/// Returns the words that start `program` as the built-in shell.
+/// Returns the command line that starts `program` as the built-in shell.
 pub fn shell_command(program: &Path) -> Vec<OsString> {
     vec![program.into(), SHELL.into()]
 }
 
-/// Returns the words that start `program` as the reaper, without the run's id, which follows them.
+/// Returns the command line that starts `program` as the reaper. The caller appends the run's id.
 pub fn reaper_command(program: &Path) -> Vec<OsString> {
     vec![program.into(), REAPER.into()]
 }
 
-/// Returns the words that start this program as a job process: this very version, even if its file has been replaced.
+/// Returns the command line that starts this program as a job process. The command starts the
+/// version that is running now, even if the executable has been replaced on disk.
 pub fn job_process_command() -> Vec<OsString> {
     vec![
         flotilla_os::machine::own_program().into_os_string(),

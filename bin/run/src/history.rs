@@ -1,4 +1,5 @@
-//! The history file of a run, and the configuration under which results are kept in it.
+//! Locates and opens a run's history file, and names the configuration under which results are
+//! stored.
 
 use std::collections::HashSet;
 use std::hash::Hasher;
@@ -20,8 +21,9 @@ use flotilla_suites::{Description, Products, Repeats, Tree};
 use crate::request::{IdParts, LastRun, Request};
 use crate::tree::engines::program_file;
 
-/// How long a run waits at its end for its results to be written. That takes a moment on an idle machine, and seconds
-/// beside a build, so this limit is for a file system that hangs.
+/// How long a finished run waits for its results to be written. Writing is nearly instant on an
+/// idle machine and takes seconds during a build, so this timeout only guards against a hung file
+/// system.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The history of a run.
@@ -32,7 +34,8 @@ pub struct History {
 }
 
 impl History {
-    /// Starts to read the history. `None` if there is no place for one, or no thread can be started.
+    /// Starts loading the history in the background. Returns `None` if there is nowhere to store
+    /// it, or if its thread cannot be spawned.
     pub fn open(products: &Products, request: &Request) -> Option<Self> {
         let descriptions = products.descriptions();
         let configuration = configuration(&descriptions, request);
@@ -40,7 +43,7 @@ impl History {
             log::info!("no history is kept: found neither a build nor a cache directory");
             return None;
         };
-        // Not its configuration: flags may have secrets.
+        // The configuration is not logged, because its flags may contain secrets.
         log::info!("the history is {}", path.display());
         let programs = products.programs();
         let engine = engine_files(
@@ -62,7 +65,7 @@ impl History {
         }
     }
 
-    /// The records beside the history.
+    /// The store of run records, which is next to the history file.
     pub fn store(&self) -> RecordStore {
         self.store.clone()
     }
@@ -72,7 +75,8 @@ impl History {
         self.writer.known()
     }
 
-    /// The reporter that records the tests' results and, with `keeps_unrun`, the tests that the run ends too early for.
+    /// Returns the reporter that records test results. With `keeps_unrun`, it also records the
+    /// tests that did not run because the run stopped early.
     pub fn recorder(
         &self,
         tree: &Arc<Products>,
@@ -85,7 +89,8 @@ impl History {
             .writer
             .recorder(move |name| repeats.shared_name(name))
             .rewriting_expected(rewrites_expected);
-        // Of tests that run several times, each has probably run.
+        // When tests are repeated, each has probably run at least once, so none is recorded as
+        // unrun.
         if !keeps_unrun || repeats.is_several() {
             return Box::new(recorder);
         }
@@ -101,8 +106,9 @@ impl History {
         }))
     }
 
-    /// Waits until the results are written, and prints the writer's messages. Returns false if there are any.
-    /// With `are_expected_now`, the unexpected results of the run are not rerun as failures.
+    /// Waits until the results are written, prints any problems that the writer reports, and
+    /// returns whether there were none. With `are_expected_now`, the run's unexpected results are
+    /// accepted, so they will not be rerun as failures.
     pub fn close(self, are_expected_now: bool) -> bool {
         if are_expected_now {
             self.writer.accept();
@@ -115,7 +121,8 @@ impl History {
     }
 }
 
-/// Lists the tests that a run ended too early for, including those that it had not found yet.
+/// Lists the tests that did not run because the run stopped early, including those not yet
+/// discovered.
 fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
     let listed =
         end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
@@ -138,11 +145,11 @@ fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
     ids.filter_map(test).collect()
 }
 
-/// The tests that failed, were flaky or did not run the last time in this configuration, according to this file. `None`
-/// if no test was ever listed in it.
+/// Returns the tests that failed, were flaky or did not run last time in this configuration,
+/// according to the history at `path`. Returns `None` if the configuration has no recorded tests.
 ///
 /// # Errors
-/// [`DatabaseError`].
+/// Fails if the history cannot be read.
 pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, DatabaseError> {
     let Some(reader) = HistoryReader::open(path)? else {
         return Ok(None);
@@ -163,10 +170,11 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
     }))
 }
 
-/// The full names of the tests that are flaky in this configuration; none if there is no history yet.
+/// Returns the full names of the tests that are flaky in this configuration. Empty if there is no
+/// history yet.
 ///
 /// # Errors
-/// [`DatabaseError`].
+/// Fails if the history cannot be read.
 pub fn flaky_names(path: &Path, configuration: &str) -> Result<Vec<String>, DatabaseError> {
     let Some(reader) = HistoryReader::open(path)? else {
         return Ok(Vec::new());
@@ -178,16 +186,17 @@ pub fn flaky_names(path: &Path, configuration: &str) -> Result<Vec<String>, Data
         .collect())
 }
 
-/// The configurations that have a history in this file.
+/// Returns the configurations recorded in the history at `path`.
 ///
 /// # Errors
-/// [`DatabaseError`].
+/// Fails if the history cannot be read.
 pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
     HistoryReader::open(path)?.map_or(Ok(Vec::new()), |reader| reader.configurations())
 }
 
-/// Where the history lies: in the build's directory, because results of one build do not hold for another. With several
-/// builds, it lies beside them. A tree without a build is not written to; its history is in the user's cache directory.
+/// Returns the path of the history file. It is in the build directory, because results from one
+/// build do not apply to another, or in the parent directory if there are several builds. A tree
+/// without a build is never written to, so its history is in the user's cache directory.
 pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),
@@ -199,7 +208,8 @@ pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf>
     let Some(build) = build else {
         return place_in_cache(&request.subject.root, request);
     };
-    // Tests in the sandbox can write to the build, and so can the author of the checkout.
+    // Sandboxed tests and the author of the checkout can both write to the build directory, so a
+    // history stored there could not be trusted.
     if request.subject.sandbox {
         return place_in_cache(build, request);
     }
@@ -207,7 +217,8 @@ pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf>
     Some(real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
 }
 
-/// Returns the file in the cache for the history of a tree or of a build. `None` if there is no cache.
+/// Returns the path in the cache directory for the history of a tree or build, or `None` if there
+/// is no cache.
 fn place_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
     let name = request
         .subject
@@ -222,8 +233,9 @@ fn place_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
     Some(cache.join(format!("history/{name}-{key:016x}.sqlite")))
 }
 
-/// The files of the engines: the programs, and the libraries and snapshots beside them; none if a program cannot be
-/// found. They tell whether another engine may be the cause of a changed outcome.
+/// Returns the files that make up the engines: the programs, plus the libraries and snapshots next
+/// to them. Empty if a program cannot be found. Used to detect whether a different engine could
+/// explain a changed outcome.
 fn engine_files(programs: impl IntoIterator<Item = Option<PathBuf>>) -> EngineFiles {
     let mut files = Vec::new();
     for program in programs {
@@ -237,9 +249,10 @@ fn engine_files(programs: impl IntoIterator<Item = Option<PathBuf>>) -> EngineFi
     EngineFiles(files)
 }
 
-/// The name of a configuration: architecture and mode where they mean something, engine, and everything else that changes
-/// how a test runs. Variants are part of a test's identity instead. The engine is the one that runs scripts, whichever
-/// suites are selected. Its path is relative to the root if possible, so that a tree keeps its history when it is moved.
+/// Returns the name of a configuration: the architecture and mode (where they apply), the engine,
+/// and everything else that affects how a test runs. Variants are part of a test's identity
+/// instead. The engine is the one that runs scripts, regardless of which suites are selected. Its
+/// path is relative to the root if possible, so that a tree keeps its history when it is moved.
 pub fn configuration(descriptions: &[Description], request: &Request) -> String {
     let root = &request.subject.root;
     let builds = Vec::from_iter(descriptions.iter().map(|build| build_name(build, root)));
@@ -255,7 +268,7 @@ pub fn configuration(descriptions: &[Description], request: &Request) -> String 
 /// Formats `x64.release with d8 asan`.
 fn build_name(description: &Description, root: &Path) -> String {
     let mut engine = description.main_engine.as_str();
-    // A build directory has its own history, so there the name is enough.
+    // Each build directory has a separate history, so the file name is enough.
     if let Some(dir) = &description.build_dir
         && root.join(engine).parent() == Some(dir)
     {

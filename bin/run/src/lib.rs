@@ -1,8 +1,9 @@
-//! From a request to a finished run.
+//! Runs tests from start to finish. This is the library behind `runner`'s command line.
 //!
-//! A [`Request`] says what is to be run. It is made once, from the command line, the files of settings and the
-//! environment, and this crate reads none of those itself. [`plan()`] opens the tree and selects the tests. [`run()`] plans
-//! them too, runs them, writes all reports, and always returns a [`RunRecord`], whose conclusion is the exit code.
+//! A [`Request`] describes what to run. The caller builds it once from the command line, the
+//! settings files and the environment; this crate reads none of those itself. [`plan()`] opens the
+//! tree and selects the tests. [`run()`] also plans, then runs the tests, writes all reports, and
+//! always returns a [`RunRecord`], whose conclusion determines the exit code.
 //!
 //! ```no_run
 //! # fn example(request: flotilla_run::Request) {
@@ -14,26 +15,31 @@
 //! # }
 //! ```
 //!
-//! Whoever runs tests again and again is a plain caller: it makes another request from the first one, and calls [`run()`].
+//! Commands that run tests repeatedly need no special support: they derive a new request from the
+//! first one and call [`run()`] again.
 //!
 //! # A tour
 //!
 //! Each module imports only those above it:
 //!
-//! - [`helper_commands`] has the commands by which this program starts itself.
-//! - [`request`] has the request, and writes it as options again, for commands to paste and for the record.
-//! - [`tree`] has the tree's builds, the environment of its tests, and what it lacks.
-//! - [`history`] keeps the results of tests by configuration, and [`slots`] counts how many tests run at a time.
-//! - [`linux`] has all that involves other machines or the sandbox. A local run needs none of it.
+//! - [`helper_commands`] builds the command lines with which this program re-executes itself.
+//! - [`request`] defines the request and converts it back to options, for suggested commands and
+//!   for the run record.
+//! - [`tree`] finds the tree's builds, sets up the environment for its tests, and reports missing
+//!   suites and programs.
+//! - [`history`] stores test results per configuration, and [`slots`] decides how many tests run
+//!   concurrently.
+//! - [`linux`] contains everything that involves other machines or the sandbox. A local run needs
+//!   none of it.
 //! - [`mod@plan`] selects and orders the tests.
-//! - [`outputs`] creates the reporters, and brings all of them to one conclusion.
-//! - `run` connects a plan with the actors and the outputs.
+//! - [`outputs`] creates the reporters and makes sure that they all report the same conclusion.
+//! - `run` connects a plan to the actors and the outputs.
 
 #![cfg_attr(
     not(target_os = "linux"),
     allow(
         dead_code,
-        reason = "requests still name other machines, in order to be refused"
+        reason = "requests can still specify other machines, so that they can be rejected"
     )
 )]
 #![warn(
@@ -57,6 +63,6 @@ mod run;
 pub mod slots;
 pub mod tree;
 
-pub use plan::{Intent, Plan, PlanError, plan, recall};
+pub use plan::{Intent, Plan, PlanError, plan, take_snapshot};
 pub use request::Request;
-pub use run::{RunContext, RunError, RunRecord, Stop, refuse, run, run_observed, tell_error};
+pub use run::{RunContext, RunError, RunRecord, Stop, print_error, refuse, run, run_observed};

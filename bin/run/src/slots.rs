@@ -1,4 +1,4 @@
-//! The number of tests that run at a time on this machine.
+//! Decides how many tests run concurrently on this machine.
 
 use std::num::NonZeroUsize;
 
@@ -6,7 +6,7 @@ use flotilla_os::machine::allow_open_files;
 
 use crate::request::Machines;
 
-/// The limit of open files is too low for even one test at a time.
+/// The open file limit is too low to run even one test.
 #[derive(Debug, thiserror::Error)]
 #[error("the limit of {limit} open files (ulimit -n) is too low: a single test needs {needed}")]
 pub struct TooFewDescriptors {
@@ -14,10 +14,10 @@ pub struct TooFewDescriptors {
     needed: u64,
 }
 
-/// Checks that a command has the descriptors to start, and to say what else it lacks.
+/// Checks that a command has enough file descriptors to start and to report any other problem.
 ///
 /// # Errors
-/// [`TooFewDescriptors`] if it has not.
+/// [`TooFewDescriptors`] if the limit is too low.
 pub fn check_descriptors_to_start() -> Result<(), TooFewDescriptors> {
     const NEEDED_TO_START: u64 = 20;
     let limit = allow_open_files(NEEDED_TO_START);
@@ -39,7 +39,7 @@ pub fn local_slots(machines: &Machines) -> Result<usize, TooFewDescriptors> {
     }
 }
 
-/// The number of slots for `-j`. 0 and `None` stand for the number of processors.
+/// The number of slots for `-j`. 0 and `None` mean the number of processors.
 pub fn wanted_slots(given: Option<usize>) -> NonZeroUsize {
     given
         .and_then(NonZeroUsize::new)
@@ -47,11 +47,12 @@ pub fn wanted_slots(given: Option<usize>) -> NonZeroUsize {
         .unwrap_or(NonZeroUsize::MIN)
 }
 
-/// The maximum number of file descriptors that one slot needs, and that the rest of the process needs.
+/// The maximum number of file descriptors that one slot needs, and that the rest of the process
+/// needs.
 const DESCRIPTORS: (u64, u64) = (10, 64);
 
-/// Returns the number of slots, reduced if there are too few file descriptors for `jobs`; then a warning is printed. If
-/// the soft limit is too low, it is raised first, up to the hard limit. Tests inherit the raised limit.
+/// Returns `jobs`, or a smaller number with a warning if there are too few file descriptors. A soft
+/// limit that is too low is first raised, up to the hard limit. Tests inherit the raised limit.
 ///
 /// # Errors
 /// [`TooFewDescriptors`] if there are too few even for one slot.

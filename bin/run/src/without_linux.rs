@@ -1,7 +1,8 @@
-//! What macOS and Windows have in the place of the folder `linux`: no other machines, and no sandbox. Each item has
-//! the signature of its namesake there, and either does nothing or says that it needs Linux.
+//! The replacement for the `linux` module on macOS and Windows, which support neither other
+//! machines nor the sandbox. Each item has the same signature as its Linux counterpart, and either
+//! does nothing or reports that it requires Linux.
 
-#![allow(missing_docs, reason = "the namesakes in `linux` have them")]
+#![allow(missing_docs, reason = "the counterparts in `linux` are documented")]
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use flotilla_execution::pool::Permits;
 use flotilla_execution::sandbox::Sandbox;
-use flotilla_messages::{ListRunner, PeerNews, Reporter};
+use flotilla_messages::{ListRunner, PeerUpdate, Reporter};
 use flotilla_os::process::Launcher;
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
@@ -17,9 +18,10 @@ use flotilla_suites::Products;
 
 use crate::request::{Environment, Machines, Request};
 
-/// Why there are no peers. A run that wants any is refused earlier.
+/// Why there are no peers. Never constructed, because a run that requests peers is rejected
+/// earlier.
 pub type NoPeers = Infallible;
-/// Why tests could run nowhere. On this system, this machine takes all of them.
+/// Why tests cannot run anywhere. Never constructed, because this machine runs all of them.
 pub type NoExecutors = Infallible;
 
 /// An option or a command that needs other machines.
@@ -37,11 +39,12 @@ pub struct NetworkNeeds<'a> {
 #[derive(Default)]
 pub struct Network {
     pub why_not: Option<NoPeers>,
-    pub unusable: Vec<PeerNews>,
+    pub unusable: Vec<PeerUpdate>,
 }
 
 impl Network {
-    /// Refuses the first setting that asks for other machines. `--no-network` overrules those of a shared `runner.toml`.
+    /// Rejects the first setting that requests other machines. `--no-network` overrides such
+    /// settings in a shared `runner.toml`.
     pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
         let machines = &needs.request.machines;
         if needs.slots == 0 {
@@ -100,9 +103,9 @@ impl Network {
     pub async fn close(self) {}
 }
 
-pub struct MachineSurvey {
+pub struct MachineReport {
     pub rows: Vec<ExecutorRow>,
-    pub is_lacking: bool,
+    pub has_unusable: bool,
 }
 
 pub struct ExecutorRow {
@@ -112,7 +115,7 @@ pub struct ExecutorRow {
     pub details: String,
 }
 
-pub fn survey(_: &NetworkNeeds<'_>) -> Result<MachineSurvey, ExecutorsError> {
+pub fn check_machines(_: &NetworkNeeds<'_>) -> Result<MachineReport, ExecutorsError> {
     Err(ExecutorsError("`runner peers`"))
 }
 

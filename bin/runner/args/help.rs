@@ -1,4 +1,4 @@
-//! What the help and the errors of the command line say, and which options a subcommand shows.
+//! Help text, tips for unknown options, and filtering of the options that a subcommand shows.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, CommandFactory};
@@ -9,32 +9,33 @@ use super::Args;
 use super::settings::Settings;
 use crate::options::upper;
 
-/// The end of `runner --help-all`. The manual page keeps only lines that begin with a blank, and empty ones.
+/// The footer of `runner --help-all`. The man page only preserves lines that are empty or start
+/// with a space.
 pub const AFTER_HELP: &str = "\
 TESTS can be
   mjsunit                        a suite
   mjsunit/array-sort             a test
   'webkit/fast/*', '*array*'     a glob
-  array-sort                     alone: the tests whose names contain this
-  d8_default                     a group of suites that the tree defines
-  test/mjsunit/array-sort.js     a file or a directory, also of test262
+  array-sort                     on its own: tests whose names contain it
+  d8_default                     a group of suites in the checkout
+  test/mjsunit/array-sort.js     a file or a directory, even in test262
   ./build/unit_tests             a GoogleTest binary
   fs, 'parallel/test-(fs|os)-*'  in Node.js: a subsystem, or a pattern
 
-Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
+Without TESTS, the group 'default' runs, or every suite if there are no groups.
 
-'runner --help' lists the subcommands. If the tree has a suite with the name of one, \
-'runner --subcommand NAME' is the subcommand, and 'runner -- NAME' runs the suite.
+'runner --help' lists the subcommands. If a suite has the same name as one, \
+'runner --subcommand NAME' runs the subcommand, and 'runner -- NAME' runs the suite.
 
 Exit codes:
-  0  all outcomes were as expected
-  1  unexpected outcomes
+  0  all results were as expected
+  1  unexpected results
   2  no tests, or an invalid option
   3  interrupted
   4  terminated
-  5  internal error, unreadable tree, changed engine, or an unwritable report";
+  5  internal error, unreadable checkout, changed engine, or unwritable report";
 
-/// Hides an option unless it has one of these headings.
+/// Hides an option unless it is under one of these headings.
 pub fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
     let has_heading = arg
         .get_help_heading()
@@ -43,7 +44,7 @@ pub fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
     arg.hide(!is_shown)
 }
 
-/// Hides all options of a command but those with these ids.
+/// Hides all of a command's options except those with these ids.
 pub fn showing_only(command: Command, ids: &[&str]) -> Command {
     command.mut_args(|arg| {
         let is_shown = ids.contains(&arg.get_id().as_str());
@@ -51,7 +52,8 @@ pub fn showing_only(command: Command, ids: &[&str]) -> Command {
     })
 }
 
-/// Options that people may expect and this runner lacks, separated by blanks, with what to type instead.
+/// Options that users may expect but this runner lacks (space-separated), each with the alternative
+/// to use.
 const TIPS: [(&str, &str); 11] = [
     ("-q", "--quiet prints only failures and the summary"),
     (
@@ -76,7 +78,7 @@ const TIPS: [(&str, &str); 11] = [
         "--rerun-failed runs the tests that failed last time",
     ),
     ("-N --collect-only", "'runner list' lists the tests"),
-    ("--partition", "--shard 2/3 runs a part of the tests"),
+    ("--partition", "--shard 2/3 runs a subset of the tests"),
     ("--ignored", "--run-skipped runs skipped tests too"),
     (
         "--output-on-failure",
@@ -84,8 +86,8 @@ const TIPS: [(&str, &str); 11] = [
     ),
 ];
 
-/// Replaces clap's tips for an unknown option: nobody wants to pass one as the name of a test, or to be offered an option
-/// for another layout than that of their tree.
+/// Replaces clap's tips for an unknown option. By default, clap suggests passing the option as a
+/// test name, and may suggest an option for a different checkout layout.
 pub fn with_tip(mut error: clap::Error, layout: Layout) -> clap::Error {
     if error.kind() != ErrorKind::UnknownArgument {
         return error;
@@ -107,7 +109,7 @@ pub fn with_tip(mut error: clap::Error, layout: Layout) -> clap::Error {
     error
 }
 
-/// Whether an option, with its dashes, is of use in a tree with this layout.
+/// Whether an option (including its dashes) applies to a checkout with this layout.
 fn is_for_layout(option: &str, layout: Layout) -> bool {
     let name = option.trim_start_matches('-');
     let command = Args::command();

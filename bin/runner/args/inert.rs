@@ -1,23 +1,24 @@
-//! The options of V8's and Node's runners that have no effect here. Existing commands of people and bots keep working,
-//! and say once what to write instead.
+//! Options of V8's and Node's runners that have no effect here. They are accepted so that existing
+//! commands and bots keep working, and each prints a note about what to use instead.
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use flotilla_options::heading;
 
-/// An option without effect.
+/// An option that has no effect.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct InertOption {
-    /// All spellings, separated by blanks. Messages have the first.
+    /// All spellings, separated by spaces. Messages use the first.
     spellings: &'static str,
-    /// The name of its value; empty if it takes none.
+    /// The value's name; empty if the option takes no value.
     value: &'static str,
-    /// What to do instead; empty if there is nothing to say.
+    /// What to do instead; empty if there is no advice.
     advice: &'static str,
 }
 
-/// The advice for all options of V8's `run-num-fuzzer.py`. They share one line, and the help does not list them.
+/// The advice for all options of V8's `run-num-fuzzer.py`. They share one note and are hidden from
+/// the help.
 const FUZZER: &str = "--framework=num_fuzzer runs only what V8's number fuzzer runs first";
-/// The only option that is refused: without its suites, the run would be smaller than requested.
+/// The only option that is rejected: ignoring it would silently run fewer tests than requested.
 const SUITE: &str = "--suite";
 
 const fn inert(spellings: &'static str, value: &'static str, advice: &'static str) -> InertOption {
@@ -62,12 +63,12 @@ const OPTIONS: [InertOption; 36] = [
     inert("--combine-min", "N", FUZZER),
     inert("--skip-rare-tests-prob", "P", FUZZER),
     // Node's tools/test.py.
-    inert("--suite -s", "DIR", "link the directory into test/, or name its parent with --test-root"),
+    inert("--suite -s", "DIR", "link the directory into test/, or pass its parent to --test-root"),
     inert("--measure-flakiness", "N", "use --retries=N, or afterwards --rerun-failed --stress=N"),
     inert("-J", "", "all processors are used unless -j is given"),
-    inert("--error-reporter", "", "it is on wherever the tree's runner has it"),
+    inert("--error-reporter", "", "it is enabled if the upstream runner supports it"),
     inert("--snapshot", "", ""),
-    inert("--suppress-dialogs --no-suppress-dialogs", "", "it is for Windows"),
+    inert("--suppress-dialogs --no-suppress-dialogs", "", "it only applies to Windows"),
     inert("--store-unexpected-output --no-store-unexpected-output", "", "use --show-output"),
 ];
 
@@ -77,7 +78,7 @@ impl InertOption {
         self.spellings.split(' ').next().unwrap_or_default()
     }
 
-    /// Returns `start`, with the advice if there is any.
+    /// Returns `start`, followed by the advice if there is any.
     fn with_advice(&self, start: &str) -> String {
         match self.advice {
             "" => start.to_owned(),
@@ -111,12 +112,12 @@ impl InertOption {
     }
 }
 
-/// The options without effect that were given.
+/// The no-op options that were passed.
 #[derive(Clone, Debug, Default)]
 pub struct InertArgs(Vec<InertOption>);
 
 impl InertArgs {
-    /// Returns a line for each, with what to write instead.
+    /// Returns a note for each option, with what to use instead.
     pub fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for option in &self.0 {
@@ -130,7 +131,7 @@ impl InertArgs {
         notes
     }
 
-    /// Returns why the command line is refused, if it is.
+    /// Returns the error message if the command line must be rejected.
     pub fn refusal(&self) -> Option<String> {
         let suite = self.0.iter().find(|option| option.name() == SUITE)?;
         Some(suite.with_advice(&format!("{SUITE} is not supported")))

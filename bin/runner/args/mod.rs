@@ -1,6 +1,7 @@
-//! The command line, grouped by task. Where V8 has an unusual name for an option, that is an alias.
+//! `runner`'s command line, grouped by task. Where V8 uses an unusual name for an option, that name
+//! is an alias.
 //!
-//! These types only hold what was typed. What it means is decided in [`resolve`](super::resolve).
+//! These types only hold the raw arguments. [`resolve`](super::resolve) interprets them.
 
 pub mod help;
 pub mod inert;
@@ -55,7 +56,7 @@ options! {
         override_usage = "runner [OPTIONS] [TESTS]...\n       runner COMMAND ...",
         max_term_width = 80,
         args_override_self = true,
-        // As Python's optparse does, which V8 uses.
+        // Accept unambiguous prefixes, like Python's optparse, which V8 uses.
         infer_long_args = true,
         after_help = AFTER_HELP
     )]
@@ -64,7 +65,7 @@ options! {
         #[arg(value_name = "TESTS")]
         pub tests: Vec<OsString>,
 
-        /// Read further TESTS from this file, one on each line; # starts a comment.
+        /// Read additional TESTS from this file, one per line; # starts a comment.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         pub test_list: Option<PathBuf>,
 
@@ -72,16 +73,16 @@ options! {
         #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
         pub exclude: Vec<OsString>,
 
-        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see runner help filter.
-        /// Can be repeated: a test must match every expression.
+        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see
+        /// runner help filter. Can be repeated: a test must match every expression.
         #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
         pub filter: Vec<String>,
 
-        /// The tree, and which of its settings count.
+        /// The checkout, and which of its settings apply.
         #[command(flatten)]
         pub tree: TreeArgs [group],
 
-        /// How often tests run.
+        /// How many times tests run.
         #[command(flatten)]
         pub control: Control [group],
 
@@ -93,12 +94,12 @@ options! {
         #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
         pub shard_count: Option<u32>,
 
-        /// Run the Nth shard, counted from 1. The variables GTEST_TOTAL_SHARDS and GTEST_SHARD_INDEX (from 0)
-        /// override both options.
+        /// Run the Nth shard, counted from 1. The variables GTEST_TOTAL_SHARDS and
+        /// GTEST_SHARD_INDEX (from 0) override both options.
         #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
         pub shard_run: Option<u32>,
 
-        /// List tests instead of running them. Some suites run a command for that.
+        /// List tests instead of running them. Some suites run a command to do so.
         #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
 
@@ -118,7 +119,8 @@ options! {
         #[command(flatten)]
         pub executors: ExecutorOptions [group],
 
-        /// Run only the variants stress and default, and skip tests that are slow or may pass or fail.
+        /// Run only the variants stress and default, and skip tests that are slow or may pass or
+        /// fail.
         #[arg(long, conflicts_with = "variants", help_heading = heading::V8)]
         pub quickcheck: bool,
 
@@ -134,7 +136,7 @@ options! {
         #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = heading::NODE)]
         pub node_shard: Option<Shard>,
 
-        /// Print how to fetch the data that suites lack, and then run the tests.
+        /// Print how to fetch missing test data, and then run the tests.
         #[arg(long, help_heading = heading::OLD)]
         pub download_data: bool,
 
@@ -155,7 +157,7 @@ options! {
         #[command(flatten)]
         pub inert: InertArgs [none],
 
-        /// Print all options, also those without effect.
+        /// Print all options, including those that have no effect.
         #[arg(long, action = ArgAction::HelpLong, help_heading = heading::OUTPUT)]
         pub help_all: Option<bool>,
     }
@@ -179,7 +181,7 @@ fn node_shard(text: &str) -> Result<Shard, &'static str> {
         .ok_or("expected N,M with N less than M, such as 0,4")
 }
 
-/// How `--list` prints.
+/// The output format of `--list`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ListFormat {
     /// One line per test: `suite/name (variant)`.
@@ -188,9 +190,9 @@ pub enum ListFormat {
     Json,
 }
 
-/// Returns a command line with `--shuffle 5`, `--warm 100` and `--rerun-failed 12` as one word each: clap cannot tell a
-/// number or a run from a suite.
-pub fn joined(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+/// Joins `--shuffle 5`, `--warm 100` and `--rerun-failed 12` into single `--option=value`
+/// arguments, because clap cannot distinguish these optional values from a suite name.
+pub fn join_optional_values(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = Vec::new();
     for word in given {
         let is_number = word
@@ -209,12 +211,13 @@ pub fn joined(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     words
 }
 
-/// Reads the values of a command line that clap has accepted.
+/// Extracts the values from a command line that clap has accepted.
 pub fn from_matches<A: FromArgMatches>(matches: &ArgMatches) -> A {
     A::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
 }
 
-/// Returns the value of an option among words that cannot be parsed yet, in either spelling.
+/// Finds an option's value, as `--option value` or `--option=value`, in arguments that cannot be
+/// parsed yet.
 pub fn value_among(words: &[OsString], option: &str) -> Option<OsString> {
     let mut words = words.iter().take_while(|word| *word != "--");
     while let Some(word) = words.next() {

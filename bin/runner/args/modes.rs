@@ -1,5 +1,5 @@
-//! Options that only the command line has, and that change what kind of run it is: repeats, a baseline, a debugger, and
-//! updates of expected files.
+//! Command-line-only options that change the kind of run: repetition, a baseline, a debugger, and
+//! updating expected files.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -13,12 +13,12 @@ options! {
     #[derive(Clone, Debug, Default, Args)]
     #[command(next_help_heading = heading::SPECIAL_RUNS)]
     pub struct Special {
-        /// Run each test N times, and print how often each one failed. Failures do not stop the run, unless
-        /// --max-fail is given.
+        /// Run each test N times, and print how often each one failed. Failures do not stop the
+        /// run, unless --max-fail is given.
         #[arg(long, value_name = "N", visible_alias = "repeat", conflicts_with = "random_seed_stress_count")]
         pub stress: Option<NonZeroU32>,
-        /// Run each test N times with a new seed each time, or always with that of --random-seed if given; 0 repeats
-        /// until the run is stopped.
+        /// Run each test N times with a new seed each time, or always with --random-seed if given;
+        /// 0 repeats until the run is stopped.
         #[arg(long, value_name = "N")]
         pub random_seed_stress_count: Option<u32>,
         /// Update expected files that differ from what their tests print, and create missing ones.
@@ -28,52 +28,56 @@ options! {
         #[arg(long)]
         pub regenerate_expected_files: bool,
 
-        /// Run a single test in a debugger, as in --debugger "gdb --args". These words come before the test's
-        /// command. The debugger gets the terminal; there is no time limit and no verdict.
-        #[arg(long, value_name = "WORDS", conflicts_with_all = ["list", "list_format", "cat", "until_fail", "no_capture"],
+        /// Run a single test in a debugger, as in --debugger "gdb --args". The value is prepended
+        /// to the test's command. The debugger controls the terminal; there is no timeout and no
+        /// result.
+        #[arg(long, value_name = "COMMAND", conflicts_with_all = ["list", "list_format", "cat", "until_fail", "no_capture"],
               help_heading = heading::SPECIAL_RUNS)]
         pub debugger: Option<String>,
     }
 }
 
 options! {
-    /// The options that only the command line has, not the configuration file.
+    /// Options that are available on the command line but not in the configuration file.
     #[derive(Clone, Debug, Default, Args)]
     pub struct Control {
-        /// Repeat the tests until an outcome is unexpected, --total-timeout-sec expires or Ctrl-C is pressed. The first
-        /// unexpected outcome stops the other tests at once, unless --max-fail is given.
+        /// Repeat the tests until a result is unexpected, --total-timeout-sec expires or Ctrl-C is
+        /// pressed. The first unexpected result stops the other tests immediately, unless
+        /// --max-fail is given.
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::REPEATS)]
         pub until_fail: bool,
 
-        /// Stop the run at the first unexpected outcome: same as --max-fail=1.
+        /// Stop the run at the first unexpected result: same as --max-fail=1.
         #[arg(long, alias = "bail", conflicts_with = "max_fail", help_heading = heading::EXECUTION)]
         pub fail_fast: bool,
 
-        /// Run only the tests that failed, were flaky or did not run last time in this configuration, or in RUN (see
-        /// runner runs).
+        /// Run only the tests that failed, were flaky or did not run last time in this
+        /// configuration, or in RUN (see runner runs).
         #[arg(long, alias = "lf", value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = heading::REPEATS)]
         pub rerun_failed: Option<Option<RunRef>>,
 
-        /// Run again whenever the engine, a test, its expected file or a setting has changed, or there is a new test,
-        /// until q or Ctrl-C is pressed.
+        /// Rerun whenever the engine, a test, its expected file or a setting changes, or a test is
+        /// added, until q or Ctrl-C is pressed.
         #[arg(short, long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
         pub watch: bool,
 
-        /// The change whose related tests should start first with --order=likely: a revision to compare the working
-        /// tree with, or a file with a unified diff [default: uncommitted changes, else the last commit].
+        /// The change whose related tests should start first with --order=likely: a revision to
+        /// compare the working tree with, or a file with a unified diff [default: uncommitted
+        /// changes, else the last commit].
         #[arg(long, value_name = "REV|FILE", help_heading = heading::EXECUTION)]
         pub changes: Option<PathBuf>,
 
-        /// Run each unexpected failure on this earlier engine or build directory too, and report it as new, already
-        /// failing or flaky.
+        /// Run each unexpected failure on this earlier engine or build directory too, and report it
+        /// as new, already failing or flaky.
         #[arg(long, value_name = "PATH", help_heading = heading::REPEATS)]
         pub baseline: Option<PathBuf>,
 
-        /// Count tests that fail in the same way on the baseline as expected failures.
+        /// Treat tests that fail in the same way on the baseline as known failures.
         #[arg(long, requires = "baseline", help_heading = heading::REPEATS)]
         pub baseline_ok: bool,
 
-        /// Open the HTML report in a browser when the run has ended [default file: one in the user's cache directory].
+        /// Open the HTML report in a browser after the run [default file: in the user's cache
+        /// directory].
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]
         pub open: bool,
 

@@ -1,4 +1,5 @@
-//! Lays the options that a record has kept below those of a command line, for `runner why`.
+//! Merges a recorded run's options with the command line, which takes precedence. Used by `runner
+//! why`.
 
 use flotilla_options::{Declares, Values, all};
 use flotilla_report::record::OptionValues;
@@ -8,7 +9,7 @@ use serde_json::Value;
 use super::Args;
 
 impl Args {
-    /// Returns the recorded options that these neither repeat nor exclude.
+    /// Returns the recorded options that these arguments neither override nor clear.
     pub fn missing_from(&self, recorded: &OptionValues) -> OptionValues {
         let given = self.given();
         let mut missing = recorded.clone();
@@ -23,10 +24,10 @@ impl Args {
         missing
     }
 
-    /// Returns these options with further ones of a record.
+    /// Returns these arguments, extended with recorded options.
     ///
     /// # Errors
-    /// One of those has a value of the wrong kind.
+    /// Fails if a recorded option has a value of the wrong type.
     pub fn with_recorded(&self, recorded: &OptionValues) -> serde_json::Result<Self> {
         let mut values = recorded.clone();
         values.extend(self.given());
@@ -37,7 +38,7 @@ impl Args {
         })
     }
 
-    /// Returns those that were given, of the groups that a record may have.
+    /// Returns the options that were given, limited to the groups that can be recorded.
     fn given(&self) -> OptionValues {
         Values::of(&self.tree)
             .and(Values::of(&self.settings))
@@ -45,7 +46,7 @@ impl Args {
     }
 }
 
-/// Makes a group from those of the values that belong to it.
+/// Deserializes an option group from the values that belong to it.
 fn group<G: Declares + DeserializeOwned>(values: &OptionValues) -> serde_json::Result<G> {
     let mut own = serde_json::Map::new();
     for option in all(G::OPTIONS) {

@@ -1,5 +1,5 @@
-//! The options that are merged with `runner.toml`: the groups that other crates declare, and those of which the policy of a
-//! run is made.
+//! The options that are merged with `runner.toml`: the groups declared by other crates, and the
+//! options that make up a run's policy.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ options! {
         #[command(flatten)] #[serde(flatten)]
         pub reports: ReportOptions [group],
 
-        /// The further outputs.
+        /// Additional outputs.
         #[command(flatten)] #[serde(flatten)]
         pub live: LiveOptions [group],
 
@@ -61,17 +61,18 @@ options! {
         #[arg(long, conflicts_with_all = ["variants", "no_variants", "quickcheck"], help_heading = heading::SELECTION)]
         pub exhaustive_variants: bool [clears "variants" "no-variants"],
 
-        /// Time limit for each command that lists tests, in seconds [default: 60].
+        /// Timeout for each command that lists tests, in seconds [default: 60].
         #[arg(skip)]
         pub list_timeout: Option<u32> [key_only],
 
-        /// Stop the run after N unexpected outcomes; 0 means never [default: 100; never for test262 and Node.js].
+        /// Stop the run after N unexpected results; 0 means never [default: 100; never for test262
+        /// and Node.js].
         #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = heading::EXECUTION)]
         #[serde(alias = "exit-after-n-failures")]
         pub max_fail: Option<u64>,
 
-        /// Which tests start first: likely failures, the longest, or those that are listed first. With --list, print
-        /// them in this order [default: likely].
+        /// Which tests start first: likely failures, the longest, or those that are listed first.
+        /// With --list, print them in this order [default: likely].
         #[arg(long, value_name = "likely|longest|listed", help_heading = heading::EXECUTION)]
         pub order: Option<Order> [clears "no-sorting"],
 
@@ -83,25 +84,28 @@ options! {
         #[arg(long, value_name = "SECONDS", help_heading = heading::EXECUTION)]
         pub total_timeout_sec: Option<u32>,
 
-        /// What to do if the engine, its libraries or its snapshots change during the run [default: stop].
+        /// What to do if the engine, its libraries or its snapshots change during the run [default:
+        /// stop].
         #[arg(skip)]
         pub changing_inputs: Option<ChangingInputs> [key_only],
 
-        /// Show native stacks of the first N unexpected crashes and hangs on each machine, using gdb, eu-stack or
-        /// lldb. A test that crashed runs once more for that; 0 turns it off [default: 5].
+        /// Show native stacks for the first N unexpected crashes and hangs on each machine, using
+        /// gdb, eu-stack or lldb. A crashed test is rerun to capture its stack; 0 disables this
+        /// [default: 5].
         #[arg(long, value_name = "N", help_heading = heading::OUTPUT)]
         pub stacks: Option<u32>,
 
-        /// Rerun tests with unexpected outcomes up to N times. Tests that then pass are flaky [default: 0].
+        /// Rerun tests with unexpected results up to N times. Tests that then pass are flaky
+        /// [default: 0].
         #[arg(long, visible_alias = "rerun-failures-count", value_name = "N", help_heading = heading::REPEATS)]
         #[serde(alias = "rerun-failures-count")]
         pub retries: Option<u32>,
 
-        /// Rerun nothing if more than N tests fail [default: 100].
+        /// Skip reruns if more than N tests fail [default: 100].
         #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
         pub rerun_failures_max: Option<u64>,
 
-        /// How to count flaky tests [default: fail in trees of V8 12.0 and later, else pass].
+        /// How to count flaky tests [default: fail for V8 12.0 and later, otherwise pass].
         #[arg(long, value_name = "fail|pass", help_heading = heading::REPEATS)]
         pub flaky: Option<Flaky>,
 
@@ -113,19 +117,20 @@ options! {
         #[arg(long, help_heading = heading::EXECUTION)]
         pub no_record: bool,
 
-        /// Confine the whole run, for a checkout that you do not trust. It sees only the checkout (--root, or else this
-        /// directory), the installed system and the paths that you name, and has no network. A checkout's runner.toml
-        /// cannot set this.
+        /// Sandbox the whole run, for a checkout that you do not trust. The run sees only the
+        /// checkout (--root, or else this directory), the installed system and the paths that you
+        /// specify, and has no network access. A checkout's runner.toml cannot set this.
         #[arg(long, help_heading = heading::EXECUTION)]
         pub sandbox: bool [user_only],
 
-        /// Which results of other machines are confirmed by running the test again: here, or else on a second machine
-        /// [default: auto].
+        /// Which results from other machines to confirm by rerunning the test, locally or else on a
+        /// second machine [default: auto].
         #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
-        /// Write a list of the tests that did not pass to this file, for --expectations. If the run reads this file,
-        /// update it [default FILE: the project's list, which then takes over what imported lists expect].
+        /// Write the tests that did not pass to this file, for --expectations. If the run reads
+        /// this file, update it [default FILE: the project's list, which then absorbs the
+        /// expectations of imported lists].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
         pub write_expectations: Option<Option<PathBuf>> [typed_only],
@@ -142,13 +147,14 @@ options! {
         #[arg(skip)]
         pub remote: Option<RemoteTable> [secret table key_only],
 
-        /// Profiles by name: further settings, which --profile selects.
+        /// Named profiles: additional settings, selected with --profile.
         #[arg(skip)] #[serde(rename = "profile", skip_serializing)]
         pub profiles: Profiles [none],
     }
 }
 
-/// V8's names of settings, each with ours. A layer is renamed before anything looks at its keys.
+/// V8's names for settings, paired with ours. Keys are renamed before anything else inspects a
+/// layer.
 pub const ALIASES: [(&str, &str); 4] = [
     ("exit-after-n-failures", "max-fail"),
     ("rerun-failures-count", "retries"),
@@ -156,20 +162,20 @@ pub const ALIASES: [(&str, &str); 4] = [
     ("junitout", "junit"),
 ];
 
-/// The profiles of a file: settings that count only if `--profile` names them.
+/// A file's profiles: settings that only apply when selected with `--profile`.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct Profiles(BTreeMap<String, Profile>);
 
-/// One profile. It cannot hold further profiles.
+/// A single profile. Profiles cannot be nested.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(try_from = "Settings")]
 struct Profile(Settings);
 
 impl Profiles {
-    /// The settings of each.
+    /// Returns each profile's settings.
     pub fn settings(&self) -> impl Iterator<Item = &Settings> {
         self.0.values().map(|Profile(settings)| settings)
     }
@@ -187,14 +193,14 @@ impl TryFrom<Settings> for Profile {
     }
 }
 
-/// How a test counts that failed and then passed.
+/// How to count a test that failed and then passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Flaky {
     /// As failures: the exit code is 1.
     Fail,
-    /// As passed, but named in reports.
+    /// As passed, but listed in reports.
     Pass,
 }
 
@@ -203,20 +209,20 @@ pub enum Flaky {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum ChangingInputs {
-    /// End the run: the exit code is 5.
+    /// Stop the run and exit with code 5.
     Stop,
-    /// Go on, and mark the results that come from the changed engine.
+    /// Continue, and mark the results that come from the changed engine.
     Allow,
 }
 
-/// Which results of peers are confirmed.
+/// Which results from peers are confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Confirm {
     /// The first results of each machine, and a sample of the others.
     Auto,
-    /// Those, and every unexpected result.
+    /// The same as auto, plus every unexpected result.
     All,
     /// None.
     Off,
@@ -227,9 +233,10 @@ pub enum Confirm {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
-    /// Tests that failed last time, new and edited tests, tests related to the change, and then the longest.
+    /// Tests that failed last time, new and edited tests, tests related to the change, and then the
+    /// longest.
     Likely,
-    /// The longest first, by the history.
+    /// Longest first, according to the history.
     Longest,
     /// The order in which tests are found.
     Listed,
@@ -239,7 +246,7 @@ impl Settings {
     /// Checks for contradictions and invalid values.
     ///
     /// # Errors
-    /// What is wrong.
+    /// Returns a description of the first problem.
     pub fn check(&self) -> Result<(), &'static str> {
         let given = [
             self.select.variants.is_some(),
@@ -266,7 +273,7 @@ impl Settings {
         Ok(())
     }
 
-    /// The value of `--variants`, or of the option that stands for one.
+    /// The value of `--variants`, or of one of its shorthands.
     pub fn chosen_variants(&self) -> Option<String> {
         if self.no_variants {
             Some("default".into())

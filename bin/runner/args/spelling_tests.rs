@@ -1,14 +1,16 @@
 //! Tests that every option of V8's runners is accepted, in each of its spellings.
 //!
-//! Collected from `tools/run-tests.py` of V8 3.14 to 6 in all its versions, and from `base_runner.py`,
-//! `standard_runner.py` and `num_fuzzer.py` of V8 7.0, 8.4, 9.2, of 2023, and of each version from 9.3 to 13.8.
+//! Collected from `tools/run-tests.py` of V8 3.14 to 6 in all its versions, and from
+//! `base_runner.py`, `standard_runner.py` and `num_fuzzer.py` of V8 7.0, 8.4, 9.2, of 2023, and of
+//! each version from 9.3 to 13.8.
 
 use clap::{CommandFactory, Parser};
 
 use super::Args;
 
-/// The versions that have an option: one character for each of V8 3.14, 5.4, 7.0, 8.4, 9.2 and 2023; `b`: between 3.14
-/// and 5.4 or 5.4 and 7.0 only; `f`: the number fuzzer; `n`: since 9.3 and still in 13.8.
+/// The versions that have an option: one character for each of V8 3.14, 5.4, 7.0, 8.4, 9.2 and
+/// 2023; `b`: between 3.14 and 5.4 or 5.4 and 7.0 only; `f`: the number fuzzer; `n`: since 9.3 and
+/// still in 13.8.
 type Since = &'static str;
 
 /// The spellings of each option, a value (empty: it takes none), and the versions that have it.
@@ -163,7 +165,7 @@ fn every_option_of_v8_is_taken_in_each_of_its_spellings() {
                     .map(String::as_str)
                     .chain(required_with(spelling).iter().copied())
                     .collect();
-                // Options stand before tests, behind them, and twice, as bots put them.
+                // Pass options before the tests, after them, and twice, as bots do.
                 let before = [&words[..], &["mjsunit"]].concat();
                 let behind = [&["mjsunit"], &words[..]].concat();
                 let twice = [&words[..], &words[..]].concat();

@@ -1,4 +1,4 @@
-//! Options that only the command line has, and that choose the tree.
+//! Command-line-only options that select the checkout.
 
 use std::path::PathBuf;
 
@@ -8,16 +8,17 @@ use flotilla_options::{heading, options};
 use serde::{Deserialize, Serialize};
 
 options! {
-    /// Options that choose the tree, and which of its settings count.
+    /// Options that select the checkout, and which of its settings apply.
     #[derive(Clone, Debug, Default, Args, Deserialize, Serialize)]
     #[serde(rename_all = "kebab-case", default)]
     pub struct TreeArgs {
-        /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
+        /// Root of the checkout [default: the nearest directory, starting here, that looks like
+        /// one].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "OnePath")]
         pub root: Option<PathBuf>,
 
-        /// Do not read runner.toml: neither the tree's nor your own.
+        /// Do not read any runner.toml, whether the project's or your own.
         #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
 
@@ -28,14 +29,16 @@ options! {
     }
 }
 
-/// The options of the sandbox, for the subcommands that do not take those of a run. Only the outer process reads them.
+/// The sandbox options, for subcommands that do not accept run options. Only the outer process
+/// reads them.
 #[derive(Clone, Debug, Default, Args)]
 pub struct SandboxArgs {
-    /// Run inside the sandbox, for a checkout that you do not trust. Sandboxed runs have their own records.
+    /// Run inside the sandbox, for a checkout that you do not trust. Sandboxed runs have their own
+    /// records.
     #[arg(long, global = true)]
     sandbox: bool,
 
-    /// With --sandbox, also show this file or directory. Can be repeated.
+    /// With --sandbox, also expose this file or directory. Can be repeated.
     #[arg(long, value_name = "PATH", global = true)]
     inputs: Vec<PathBuf>,
 }

@@ -1,4 +1,5 @@
-//! What a shell offers for TESTS, variants and hosts. No program of the tree runs for that.
+//! Shell completion for TESTS, variants and hosts. Completion never runs a program from the
+//! checkout.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -8,13 +9,13 @@ use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
 };
 use flotilla_run::plan::TreeSetup;
-use flotilla_suites::{Host, Options, Shell, Tree, Wanted};
+use flotilla_suites::{Host, NameSelection, Options, Shell, Tree};
 
 use super::history::HistoryView;
 use crate::runner::args::{Args, value_among};
 use crate::runner::resolve::{Mode, current_environment, resolve};
 
-/// Adds completers for the values that the tree knows to the whole command line.
+/// Adds completers for checkout-specific values to the full command line.
 pub fn with_completers(whole: Command) -> Command {
     with_common_completers(whole).mut_subcommand("history", |history| {
         history.mut_arg("tests", |arg| arg.add(completer(views_and_tests, true)))
@@ -37,8 +38,8 @@ fn with_common_completers(command: Command) -> Command {
     command.mut_subcommands(with_common_completers)
 }
 
-/// Returns a completer that offers those `names` that begin with what is typed; if none does and the value `may_be_path`,
-/// files.
+/// Returns a completer that offers the `names` starting with the typed prefix. If there are none
+/// and `may_be_path` is set, it offers files.
 fn completer(names: fn(&str) -> Option<BTreeSet<String>>, may_be_path: bool) -> ArgValueCompleter {
     ArgValueCompleter::new(move |word: &OsStr| {
         let typed = word.to_string_lossy();
@@ -51,7 +52,7 @@ fn completer(names: fn(&str) -> Option<BTreeSet<String>>, may_be_path: bool) -> 
     })
 }
 
-/// Returns the options of the tree that the command line is about.
+/// Returns the options for the checkout that the command line refers to.
 fn options() -> Option<Options> {
     let environment = current_environment();
     let words: Vec<_> = environment
@@ -69,7 +70,7 @@ fn options() -> Option<Options> {
     options.lists = true;
     // Completion runs outside any sandbox, so it writes nothing.
     options.cache = None;
-    // The names do not depend on the engine, which would have to be probed.
+    // The names do not depend on the engine, so avoid probing it.
     options.shell = Shell::FromTree;
     options.suites.host = None;
     Some(options)
@@ -78,7 +79,7 @@ fn options() -> Option<Options> {
 /// Returns the suites and groups, or else the names of tests up to the next slash.
 fn tests(typed: &str) -> Option<BTreeSet<String>> {
     let options = options()?;
-    let (suites, _) = Wanted::choices(&options).ok()?;
+    let (suites, _) = NameSelection::choices(&options).ok()?;
     if suites.len() > 1 && !typed.contains('/') {
         let has_tests = |name: &str| options.test_root().join(name).is_dir();
         return Some(
@@ -94,7 +95,7 @@ fn tests(typed: &str) -> Option<BTreeSet<String>> {
     })
     .ok()?;
     let next_part = |name: String| {
-        // The only suite of a tree need not be typed.
+        // The suite name can be omitted if there is only one suite.
         let name = if name.starts_with(typed) {
             &name
         } else {
@@ -114,7 +115,7 @@ fn tests(typed: &str) -> Option<BTreeSet<String>> {
     )
 }
 
-/// Returns the lists that `runner history` can show, and the names of [`tests`].
+/// Returns the views of `runner history`, plus the names from [`tests`].
 fn views_and_tests(typed: &str) -> Option<BTreeSet<String>> {
     let mut names = tests(typed).unwrap_or_default();
     let views = HistoryView::value_variants().iter();
@@ -122,9 +123,9 @@ fn views_and_tests(typed: &str) -> Option<BTreeSet<String>> {
     Some(names)
 }
 
-/// Returns the variants and their aliases, after those that are typed already.
+/// Returns the variants and their aliases, each appended to those already typed.
 fn variants(typed: &str) -> Option<BTreeSet<String>> {
-    let (_, variants) = Wanted::choices(&options()?).ok()?;
+    let (_, variants) = NameSelection::choices(&options()?).ok()?;
     let before = typed.trim_end_matches(|letter| letter != ',');
     Some(
         variants

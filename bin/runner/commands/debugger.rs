@@ -1,4 +1,4 @@
-//! `--debugger`: runs the one selected test in a debugger.
+//! `--debugger`: runs a single test in a debugger.
 
 use flotilla_execution::pool::{DebuggingError, debug};
 use flotilla_messages::{CaseId, Cases, ExitCode, System, Unrunnable};
@@ -13,13 +13,13 @@ use flotilla_suites::syntax::shlex::{self, SplitError};
 
 use super::error::CommandError;
 
-/// Maximum number of selected tests that are named.
+/// The maximum number of selected tests to list in an error.
 const MAX_NAMED: usize = 5;
 
-/// Why no test runs in a debugger.
+/// Why the test cannot be run in a debugger.
 #[derive(Debug, thiserror::Error)]
 enum DebuggerError {
-    /// The words of the option cannot be split.
+    /// The option's value cannot be split into arguments.
     #[error("invalid --debugger='{words}': {source}")]
     Words {
         /// The option's value.
@@ -27,16 +27,16 @@ enum DebuggerError {
         /// What is wrong.
         source: SplitError,
     },
-    /// The option has no words.
+    /// The option's value is empty.
     #[error("--debugger needs a program, such as \"gdb --args\"")]
     Empty,
-    /// Not exactly one test is selected; the text says which are.
+    /// The selection is not exactly one test; the string lists the selected tests.
     #[error("--debugger runs a single test, but {0}")]
     Selection(String),
     /// The test has no command.
     #[error("cannot run the test: {}", .0.reason)]
     Unrunnable(Box<Unrunnable>),
-    /// The debugger does not run.
+    /// The debugger cannot be run.
     #[error(transparent)]
     Debugging(#[from] DebuggingError),
 }
@@ -49,11 +49,11 @@ impl From<DebuggerError> for CommandError {
             }
             DebuggerError::Unrunnable(_) | DebuggerError::Debugging(_) => ExitCode::Broken,
         };
-        Self::Own(Box::new(error), code)
+        Self::Specific(Box::new(error), code)
     }
 }
 
-/// Splits the option's value into words.
+/// Splits the option's value into arguments.
 ///
 /// # Errors
 /// [`DebuggerError::Words`], [`DebuggerError::Empty`]
@@ -68,8 +68,12 @@ fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
     }
 }
 
-/// Returns the only one of these tests.
-fn only(cases: &dyn Cases, request: &Request, debugger: &str) -> Result<CaseId, DebuggerError> {
+/// Returns the single selected test, or an error that lists the selection.
+fn single_test(
+    cases: &dyn Cases,
+    request: &Request,
+    debugger: &str,
+) -> Result<CaseId, DebuggerError> {
     let mut entries = cases.entries();
     let first: Vec<CaseId> = entries
         .by_ref()
@@ -92,12 +96,12 @@ fn only(cases: &dyn Cases, request: &Request, debugger: &str) -> Result<CaseId, 
     }
     let command = request.test_command(&[&names[0], "--debugger", debugger]);
     Err(DebuggerError::Selection(format!(
-        "{text}\nSelect one by its name: {command}"
+        "{text}\nhelp: select one by name: {command}"
     )))
 }
 
-/// Runs the only test of a request after the words of `debugger`, with the terminal. Returns 0 when the debugger has ended.
-/// Once that runs, `signals` leaves SIGINT to it.
+/// Runs the request's single test under `debugger`, attached to the terminal. Returns success once
+/// the debugger exits. While it runs, SIGINT is left for the debugger to handle.
 pub fn main(
     debugger: &str,
     request: &Request,
@@ -107,13 +111,13 @@ pub fn main(
     let plan = plan(request, Intent::Check)?;
     let case = plan
         .cases
-        .case(only(&*plan.cases, request, debugger)?)
+        .case(single_test(&*plan.cases, request, debugger)?)
         .map_err(DebuggerError::Unrunnable)?;
     let program = request.environment.program.path()?;
     let variables = environment::for_tests(request, plan.products.environment_rules());
     let launcher = Launcher::new(ReadRoot::clone(&plan.root), variables);
     let name = case.name.to_string();
-    signals.leave_interrupts();
+    signals.stop_exiting_on_sigint();
     let status = debug(
         &words,
         case,

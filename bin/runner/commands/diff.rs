@@ -1,4 +1,4 @@
-//! `runner diff OLD.json NEW.json`: how the tests' results changed from one run to another.
+//! `runner diff OLD.json NEW.json`: shows how test results changed between two runs.
 
 use std::path::{Path, PathBuf};
 
@@ -12,20 +12,21 @@ use super::runs::{compare_last, print_difference};
 use crate::runner::args::from_matches;
 use crate::runner::args::tree::SandboxArgs;
 
-/// Compares the results of two runs: files written by --json-report, or by any version of V8's own runner.
+/// Compares the results of two runs: files written by --json-report, or by any version of V8's
+/// upstream runner.
 #[derive(Debug, Parser)]
 #[command(
     name = "runner diff",
     bin_name = "runner diff",
     max_term_width = 80,
-    after_help = "Tests are compared by their actual outcomes: XFAIL is an expected failure, XPASS an unexpected pass. A new or \
+    after_help = "Tests are compared by their actual outcomes: XFAIL is a known failure, XPASS an unexpected pass. A new or \
                   changed expectation alone is not a failure.\n\n\
-                  Files of V8's own runner contain only tests that failed. Notes in the output name such gaps.\n\n\
+                  Files from V8's upstream runner list only failed tests. The output notes where data is missing.\n\n\
                   Exit codes:\n  \
                   0  no newly failing tests\n  \
-                  1  a test fails that passed before, or that is new and should pass\n  \
+                  1  a test that passed before, or a new test that should pass, now fails\n  \
                   2  a file cannot be read, or an option is invalid\n  \
-                  3  none were seen, but a run is incomplete, or the runs have different tests"
+                  3  no new failures, but a run is incomplete or the runs have different tests"
 )]
 pub(crate) struct Diff {
     /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].

@@ -1,4 +1,4 @@
-//! Why a command failed, apart from runs, which have records.
+//! Errors of commands other than test runs, which report errors through their records.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,8 +10,8 @@ use flotilla_report::{Console, ReportError};
 use flotilla_run::linux::ExecutorsError;
 use flotilla_run::request::ProgramError;
 use flotilla_run::slots::TooFewDescriptors;
-use flotilla_run::{PlanError, tell_error};
-use flotilla_suites::{OpenError, OwnRunnerError};
+use flotilla_run::{PlanError, print_error};
+use flotilla_suites::{OpenError, UpstreamRunnerError};
 
 use crate::manual::PagesError;
 use crate::runner::resolve::{Refusal, ResolveError};
@@ -23,9 +23,9 @@ pub enum CommandError {
     Resolve(Box<ResolveError>),
     #[error(transparent)]
     Plan(Box<PlanError>),
-    /// The error of one command, with its exit code.
+    /// A command-specific error, with its exit code.
     #[error("{0}")]
-    Own(#[source] Box<dyn std::error::Error + Send + Sync>, ExitCode),
+    Specific(#[source] Box<dyn std::error::Error + Send + Sync>, ExitCode),
     #[error(transparent)]
     Program(#[from] ProgramError),
     #[error(transparent)]
@@ -33,7 +33,7 @@ pub enum CommandError {
     #[error(transparent)]
     Executors(#[from] ExecutorsError),
     #[error(transparent)]
-    OwnRunner(#[from] OwnRunnerError),
+    UpstreamRunner(#[from] UpstreamRunnerError),
     #[error("cannot catch signals: {0}")]
     Signals(#[source] io::Error),
     #[error(transparent)]
@@ -48,33 +48,33 @@ pub enum CommandError {
         "a run of several configurations has no single score\nhelp: replay the run of one configuration, or merge only its shards"
     )]
     ScoreOfMatrix,
-    #[error("no recorded runs: this directory is not in a test tree; name one with --root")]
+    #[error("no recorded runs: this directory is not in a checkout\nhelp: specify one with --root")]
     NoTree,
     #[error("cannot read the history: {0}")]
     Database(#[from] DatabaseError),
-    #[error("no history: {0} has no runs of this tree")]
+    #[error("no history: {0} has no runs of this checkout")]
     NoHistory(String),
     #[error("no history of this configuration ({wanted}); available: {known}")]
     Configuration { wanted: String, known: String },
-    #[error("--exclude and --filter do not work on the history: use TESTS")]
-    Narrowed,
-    /// What was asked about does not exist; the text says what does.
+    #[error("--exclude and --filter do not work on the history\nhelp: select tests with TESTS")]
+    FilteredHistory,
+    /// The requested item does not exist; the message lists the alternatives.
     #[error("{0}")]
     NoMatch(String),
     #[error("cannot write the list: {0}")]
     List(#[source] io::Error),
     #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
-    #[error("{} exists, and is left as it is", .0.display())]
+    #[error("{} already exists and was not changed", .0.display())]
     Exists(PathBuf),
     #[error("cannot write {}: {}", .0.display(), .1)]
     Create(PathBuf, #[source] io::Error),
-    #[error("this is a checkout of {0}, which needs no runner.toml; see 'runner help {0}'")]
-    NoProject(&'static str),
+    #[error("this is a checkout of {0}, which needs no runner.toml\nhelp: see 'runner help {0}'")]
+    NeedsNoInit(&'static str),
     #[error(
-        "found no engine, no test262 and no GoogleTest binary here\n    \
-         build the project first, or name your engine with --shell PATH\n    \
-         for other tests, see 'runner help suites'"
+        "found no engine, no test262 and no GoogleTest binary here\n\
+         help: build the project first, or specify your engine with --shell PATH\n\
+         help: for other tests, see 'runner help suites'"
     )]
     NothingFound,
 }
@@ -104,17 +104,17 @@ impl From<OpenError> for CommandError {
 }
 
 impl CommandError {
-    /// Tells whether another command line may help.
+    /// The exit code, which distinguishes usage errors from other failures.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Resolve(error) => error.exit_code(),
             Self::Plan(error) => error.exit_code(),
-            Self::Own(_, code) => *code,
+            Self::Specific(_, code) => *code,
             Self::Report(error) => error.exit_code(),
             Self::Record(RecordError::Write(..))
             | Self::Program(_)
             | Self::Slots(_)
-            | Self::OwnRunner(_)
+            | Self::UpstreamRunner(_)
             | Self::Signals(_)
             | Self::Pages(_)
             | Self::Database(_)
@@ -127,17 +127,17 @@ impl CommandError {
             | Self::NoTree
             | Self::NoHistory(_)
             | Self::Configuration { .. }
-            | Self::Narrowed
+            | Self::FilteredHistory
             | Self::NoMatch(_)
             | Self::Exists(_)
-            | Self::NoProject(_)
+            | Self::NeedsNoInit(_)
             | Self::ScoreOfMatrix
             | Self::NothingFound => ExitCode::Usage,
         }
     }
 }
 
-/// Returns the exit code of a command, after printing its error if it has one.
+/// Prints a command's error, if any, and returns its exit code.
 pub fn exit_code(result: Result<ExitCode, CommandError>) -> ExitCode {
     match result {
         Ok(code) => code,
@@ -152,7 +152,7 @@ pub fn exit_code(result: Result<ExitCode, CommandError>) -> ExitCode {
             error.exit_code()
         }
         Err(error) => {
-            tell_error(&error);
+            print_error(&error);
             error.exit_code()
         }
     }

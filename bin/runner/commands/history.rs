@@ -1,10 +1,11 @@
-//! `runner history`: shows the history of earlier runs. It only reads the file, so that no run has to wait.
+//! `runner history`: shows the history of earlier runs. It opens the file read-only, so that it
+//! never blocks a run.
 
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, Local, SecondsFormat, Utc};
 use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
-use flotilla_history::{HistoryReader, KeptTest, Record};
+use flotilla_history::{HistoryReader, Record, TestHistory};
 use flotilla_messages::name::typed;
 use flotilla_messages::{ExitCode, Outcome};
 use flotilla_report::Console;
@@ -13,14 +14,14 @@ use flotilla_report::printable::printable_json;
 use flotilla_run::plan::{PrintedNames, TreeSetup};
 use flotilla_run::request::{Environment, IdParts, Selection, TestList};
 use flotilla_run::{PlanError, Request, history};
-use flotilla_suites::{Options, Wanted};
+use flotilla_suites::{NameSelection, Options};
 use serde::Serialize;
 
 use super::error::CommandError;
 use super::output::print;
 use crate::runner::args::help::showing_only;
 use crate::runner::args::{Args, from_matches};
-use crate::runner::resolve::{Mode, resolve, tell};
+use crate::runner::resolve::{Mode, print_note, resolve};
 
 /// The options of `runner history`.
 #[derive(Debug, Parser)]
@@ -37,7 +38,7 @@ pub(crate) struct HistoryCommand {
     run: Args,
 }
 
-/// A list that the first word can name.
+/// A view that the first argument can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum HistoryView {
     Slowest,
@@ -45,8 +46,8 @@ pub(super) enum HistoryView {
     Changed,
 }
 
-/// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
-/// but hidden.
+/// The options that `--help` shows: those that select a checkout and a configuration. Other run
+/// options are accepted but hidden.
 const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config,
     run.settings.builds.arch_and_mode, run.settings.builds.outdir, run.settings.builds.arch, run.settings.builds.mode, run.settings.suites.test_root,
     run.settings.builds.shell, run.settings.suites.shell_dir, 
@@ -58,7 +59,7 @@ pub fn command() -> Command {
         .name("runner history")
         .bin_name("runner history")
         .override_usage("runner history [OPTIONS] [slowest|flaky|changed] [TESTS]...")
-        .about("Shows the history of a tree: durations and outcomes of earlier runs")
+        .about("Shows the history of a checkout: durations and outcomes of earlier runs")
         .after_help(
             "Without slowest, flaky or changed, all three lists are shown; with --json, the first.\n\n\
              A test is flaky if it failed and then passed in the same run (--retries), or if \
@@ -86,9 +87,9 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         None if json => vec![HistoryView::Slowest],
         None => HistoryView::value_variants().to_vec(),
     };
-    let request = resolve(&run, &Mode::Inquiry, environment, &tell)?;
+    let request = resolve(&run, &Mode::Inquiry, environment, &print_note)?;
     if request.selection.is_narrowed() {
-        return Err(CommandError::Narrowed);
+        return Err(CommandError::FilteredHistory);
     }
     // The suites are not read: the requested tests may no longer be in the tree.
     let setup = TreeSetup::new(&request)?;
@@ -113,7 +114,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     let printed_names = PrintedNames::new(&tests);
     let tests = PrintedNames::selectors(&tests);
-    let wanted = Wanted::read(&Options {
+    let wanted = NameSelection::read(&Options {
         tests,
         ..setup.options
     })?;
@@ -123,13 +124,13 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         let mut kept = reader.tests(&configuration, |test| {
             let name = IdParts::new(&test.id);
             printed_names.allow(name.path, &test.variation)
-                && wanted.takes(name.path, |text| {
+                && wanted.matches(name.path, |text| {
                     matched.insert(text.to_owned());
                 })
                 && views.iter().any(|view| belongs(*view, &test.record))
         })?;
         let has_one_variant = !json && kept.iter().all(|test| test.variation == "default");
-        if has_one_variant && descriptions.iter().all(|one| one.has_only_custom_suites) {
+        if has_one_variant && descriptions.iter().all(|tree| tree.has_only_custom_suites) {
             for test in &mut kept {
                 test.variation.clear();
             }
@@ -158,7 +159,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     Ok(ExitCode::Success)
 }
 
-/// Returns TESTS and the tests of the list, as the tree is asked for them.
+/// Returns the selectors for TESTS and for the tests in `--test-list`.
 fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
     let mut typed = selection.tests.clone();
     if let Some(path) = &selection.test_list {
@@ -168,7 +169,7 @@ fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
     Ok(typed.iter().map(|test| Selection::selector(test)).collect())
 }
 
-/// Whether the options choose a configuration, and not only the settings.
+/// Whether the command line, rather than just the settings, selects a configuration.
 fn chooses_configuration(args: &Args, request: &Request) -> bool {
     let settings = &args.settings;
     let builds = &settings.builds;
@@ -189,7 +190,7 @@ fn chooses_configuration(args: &Args, request: &Request) -> bool {
         || request.invocation.configuration() != configured.unwrap_or_default()
 }
 
-/// Whether a list of this kind has this record.
+/// Whether a record belongs in this view.
 fn belongs(what: HistoryView, record: &Record) -> bool {
     match what {
         HistoryView::Slowest => record.mean.millis().is_some(),
@@ -198,9 +199,9 @@ fn belongs(what: HistoryView, record: &Record) -> bool {
     }
 }
 
-/// Returns the tests of a list, sorted as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
-/// by the variant's number, which depends on the variants of the run.
-fn sorted(what: HistoryView, all: &[KeptTest]) -> Vec<&KeptTest> {
+/// Returns a view's tests in display order. If two have the same name, only the most recently run
+/// is kept: their ids differ in the variant number, which depends on the run's set of variants.
+fn sorted(what: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
     let mut kept = Vec::from_iter(all.iter().filter(|test| belongs(what, &test.record)));
     kept.sort_by(|a, b| {
         let names = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
@@ -224,7 +225,7 @@ fn sorted(what: HistoryView, all: &[KeptTest]) -> Vec<&KeptTest> {
     kept
 }
 
-fn as_text(views: &[HistoryView], all: &[(String, Vec<KeptTest>)], limit: usize) -> String {
+fn as_text(views: &[HistoryView], all: &[(String, Vec<TestHistory>)], limit: usize) -> String {
     let mut text = String::new();
     for (configuration, kept) in all {
         text.push_str(&format!("{}:\n", heading(configuration, all)));
@@ -254,13 +255,14 @@ fn as_text(views: &[HistoryView], all: &[(String, Vec<KeptTest>)], limit: usize)
     text
 }
 
-/// Returns a configuration as a heading. A long one keeps its build and engine, and the words that tell it from `all`.
-fn heading(configuration: &str, all: &[(String, Vec<KeptTest>)]) -> String {
+/// Formats a configuration as a heading. A long one is shortened to its build, its engine and the
+/// arguments that distinguish it from the rest of `all`.
+fn heading(configuration: &str, all: &[(String, Vec<TestHistory>)]) -> String {
     const MAX_LENGTH: usize = 100;
     if configuration.len() <= MAX_LENGTH {
         return configuration.into();
     }
-    let is_telling = |word: &&str| {
+    let is_distinctive = |word: &&str| {
         !all.iter()
             .all(|(other, _)| other.split(' ').any(|own| own == *word))
     };
@@ -271,11 +273,11 @@ fn heading(configuration: &str, all: &[(String, Vec<KeptTest>)]) -> String {
             .take("ARCH.MODE with ENGINE".split(' ').count()),
     );
     shown.push("...");
-    shown.extend(words.filter(is_telling));
+    shown.extend(words.filter(is_distinctive));
     shown.join(" ")
 }
 
-fn line(what: HistoryView, test: &KeptTest) -> String {
+fn line(what: HistoryView, test: &TestHistory) -> String {
     let record = &test.record;
     let mut name = typed(IdParts::new(&test.id).path).into_owned();
     if !test.variation.is_empty() {
@@ -369,7 +371,7 @@ struct Shown<'a> {
     last_flaky: Option<String>,
 }
 
-fn as_json(what: HistoryView, all: &[(String, Vec<KeptTest>)], limit: usize) -> String {
+fn as_json(what: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) -> String {
     let utc = |seconds: u64| {
         if seconds == 0 {
             return None;
@@ -379,7 +381,7 @@ fn as_json(what: HistoryView, all: &[(String, Vec<KeptTest>)], limit: usize) -> 
     let mut shown = Vec::new();
     for (configuration, kept) in all {
         for test in sorted(what, kept).into_iter().take(limit) {
-            let KeptTest { id, record, .. } = test;
+            let TestHistory { id, record, .. } = test;
             shown.push(Shown {
                 configuration,
                 name: IdParts::new(id).path,

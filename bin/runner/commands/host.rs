@@ -1,4 +1,4 @@
-//! `runner host`: the files that say how test262 and WPT run on a shell.
+//! `runner host`: manages host files, which describe how to run test262 and WPT on a shell.
 
 use std::path::PathBuf;
 
@@ -16,11 +16,11 @@ use super::error::CommandError;
 use super::output::{create, print};
 use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{self, from_matches};
-use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
+use crate::runner::resolve::{Mode, Refusal, ResolveError, print_note, resolve};
 
 const AFTER_HELP: &str = "\
 A host tells runner how to run test262 on a shell: its arguments, how it reports errors, and what it lacks. \
-Most shells need no file: runner knows them by name, or finds out by a probe. Write one to run more tests.
+Most shells need no file: runner recognizes them by name, or probes them. Write one to run more tests.
 
 Example:
   runner host init ./myjs                     write what it finds to host.toml
@@ -35,7 +35,9 @@ Exit codes:
 
 #[derive(Debug, Parser)]
 #[command(name = "runner host", bin_name = "runner host", max_term_width = 80, after_help = AFTER_HELP)]
-#[command(about = "Lists, writes and checks the files that say how test262 and WPT run on a shell")]
+#[command(
+    about = "Lists, writes and checks the files that describe how to run test262 and WPT on a shell"
+)]
 struct HostCli {
     #[command(subcommand)]
     command: Option<HostCommand>,
@@ -45,15 +47,15 @@ struct HostCli {
 
 #[derive(Debug, Subcommand)]
 enum HostCommand {
-    /// List the shipped hosts
+    /// List the built-in hosts
     List,
-    /// Print a shipped host. Your own file can build on it with `extends = "KIND"`
+    /// Print a built-in host. Your own file can build on it with `extends = "KIND"`
     Show {
-        /// The host's name. That of node explains every key.
+        /// The host's name. The node host documents every key.
         #[arg(default_value = "node")]
         kind: String,
     },
-    /// Probe a shell, and write the result as a host file to improve
+    /// Probe a shell, and write the result to a host file that you can refine
     Init {
         #[command(flatten)]
         engine: EngineArgs,
@@ -68,7 +70,7 @@ enum HostCommand {
         /// The host to check [default: the one that a run would use].
         #[arg(long, value_name = "KIND|FILE")]
         host: Option<String>,
-        /// Check the host with this checkout of WPT [default: that of runner.toml].
+        /// Check the host with this checkout of WPT [default: from runner.toml].
         #[arg(long, value_name = "DIR")]
         wpt: Option<PathBuf>,
     },
@@ -76,7 +78,7 @@ enum HostCommand {
 
 #[derive(Debug, Default, Args)]
 struct EngineArgs {
-    /// The name or path of the shell [default: that of runner.toml].
+    /// The name or path of the shell [default: from runner.toml].
     #[arg(value_name = "SHELL")]
     program: Option<String>,
     /// Same as SHELL.
@@ -88,7 +90,8 @@ struct EngineArgs {
 }
 
 impl EngineArgs {
-    /// Returns the options of a run on this shell with these further arguments: in the current tree if there is one.
+    /// Returns the options for a run on this shell with the additional `args`, in the current
+    /// checkout if there is one.
     fn options(
         self,
         mut args: args::Args,
@@ -96,14 +99,14 @@ impl EngineArgs {
     ) -> Result<Options, CommandError> {
         args.settings.builds.shell = self.program.or(self.shell);
         args.settings.invocation.extra_flags = self.extra_flags;
-        let mut resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
+        let mut resolved = resolve(&args, &Mode::Inquiry, environment, &print_note);
         if let Err(Refusal {
             error: ResolveError::NoRoot { .. },
             ..
         }) = resolved
         {
             args.tree.root = Some(".".into());
-            resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
+            resolved = resolve(&args, &Mode::Inquiry, environment, &print_note);
         }
         Ok(TreeSetup::for_tests(&resolved?, Intent::Check)?.options)
     }
@@ -169,7 +172,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     Ok(ExitCode::Success)
 }
 
-/// Checks the host of the project in the current directory with its checkout of WPT, and prints the results.
+/// Checks the current project's host against its WPT checkout, and prints the results.
 pub fn check_wpt(environment: &Environment) -> Result<Vec<CheckResult>, CommandError> {
     let options = EngineArgs::default().options(Default::default(), environment)?;
     let results = check_wpt_host(options)?;
@@ -179,7 +182,7 @@ pub fn check_wpt(environment: &Environment) -> Result<Vec<CheckResult>, CommandE
 
 fn check(options: Options) -> Result<ExitCode, CommandError> {
     let mut results = Vec::new();
-    // What test262 needs is of no interest to a project that has only WPT.
+    // Skip the test262 checks for a project that only uses WPT.
     if options.suites.wpt.is_none() || options.suites.test262.is_some() {
         results = ShellProbe::check_host(options.clone())?;
     }
@@ -189,7 +192,7 @@ fn check(options: Options) -> Result<ExitCode, CommandError> {
     let working = results.len() - failed.len();
     print(&format!("{working} of {} checks pass.\n", results.len()))?;
     if failed.iter().any(|result| result.is_essential) {
-        print("The verdicts of this host cannot be trusted.\n")?;
+        print("The results of this host cannot be trusted.\n")?;
         return Ok(ExitCode::Failed);
     }
     Ok(ExitCode::Success)

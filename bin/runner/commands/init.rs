@@ -1,4 +1,4 @@
-//! `runner init`: looks at a project, and writes its `runner.toml`.
+//! `runner init`: inspects a project and writes its `runner.toml`.
 
 use std::path::{Path, PathBuf};
 
@@ -24,27 +24,29 @@ use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve};
 
-/// How deep programs and lists are looked for. Hermes has its list in `utils/testsuite`, Cargo its programs in
-/// `target/release`.
+/// The maximum depth to search for programs and lists. Hermes keeps its list in `utils/testsuite`,
+/// and Cargo puts programs in `target/release`.
 const MAX_DEPTH: usize = 6;
-/// The files in which engines list what they skip.
+/// The files in which engines list the tests that they skip.
 const SKIP_LISTS: [&str; 4] = [
     "test262.conf",
     "test262_config.toml",
     "skiplist.json",
     "JSTests/test262/config.yaml",
 ];
-/// The files in which JavaScriptCore lists the tests that fail: on Linux, and elsewhere.
+/// JavaScriptCore's lists of failing tests: for Linux, and for other systems.
 const JSC_EXPECTATIONS: [&str; 2] = [
     "test262/expectations-linux.yaml",
     "test262/expectations.yaml",
 ];
-/// The hosts of programs that are made for test262, the best first. They run more of it than the same engine's shell does.
+/// The hosts for dedicated test262 drivers, best first. They run more of test262 than the same
+/// engine's shell does.
 const PREFERRED_HOSTS: [&str; 2] = ["quickjs-warm", "run-test262"];
-/// The file that gets the result of the probe.
+/// The file to which the probe's result is written.
 const HOST: &str = "host.toml";
 
-/// Looks at the project in this directory, and writes its runner.toml. Then 'runner' alone runs its tests.
+/// Inspects the project in this directory and writes its runner.toml. After that, 'runner' runs its
+/// tests.
 #[derive(Debug, Parser)]
 #[command(
     name = "runner init",
@@ -52,14 +54,16 @@ const HOST: &str = "host.toml";
     max_term_width = 80,
     after_help = "It looks for checkouts of test262 and WPT, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
                   so build the project first. No file is overwritten. Programs that are named like a shell are tried on \
-                  small scripts, until one runs them; with --shell, only that one."
+                  small scripts, until one works; with --shell, only that program is tried."
 )]
 pub(crate) struct InitCommand {
-    /// Your engine: a program that runs a JavaScript file [default: one that is named like a shell, and does].
+    /// Your engine: a program that runs a JavaScript file [default: a working program that is named
+    /// like a shell].
     #[arg(long, value_name = "PATH")]
     shell: Option<PathBuf>,
 
-    /// Arguments that the engine needs before the file. For test262 and WPT, the subcommands run and exec are found without this.
+    /// Arguments that the engine needs before the file. For test262 and WPT, the subcommands run
+    /// and exec are detected automatically.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     extra_flags: Vec<String>,
 
@@ -82,9 +86,9 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     if let Some(guide) = guide
         && (Layout::at(&root, None) != Layout::Plain || is_test262(&root))
     {
-        return Err(CommandError::NoProject(guide));
+        return Err(CommandError::NeedsNoInit(guide));
     }
-    let mut project = Project::survey(&root);
+    let mut project = Project::scan(&root);
     project.extra_flags = extra_flags;
     project.has_suites = guide.is_some();
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
@@ -95,7 +99,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     let own = resolve(&args, &Mode::Inquiry, environment, &|_| ())?.subject;
     project.has_users_test262 =
         own.suites.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
-    // The environment and the user's own settings name an engine too.
+    // The environment and the user's settings can also specify an engine.
     let configured = own
         .builds
         .shell
@@ -105,7 +109,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         Some(shell) => project.take_named_engine(shell, &root, environment)?,
         None => project.find_engine(environment)?,
     };
-    // If each run probed anew, an engine that breaks its modules would have their tests skipped, and stay green.
+    // Save the probe's result. If every run probed again, an engine that broke its module support
+    // would have those tests skipped, and stay green.
     if let Some(host) = host
         && project.needs_host()
     {
@@ -144,7 +149,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
             .any(|result| result.is_essential && result.problem.is_some())
         {
             let step = format!("edit {HOST}, then: runner host check");
-            steps.insert(0, (step, "no test of WPT can pass until then".into()));
+            steps.insert(0, (step, "no WPT test can pass until then".into()));
         }
     }
     let mut text = "\nNext:\n".to_owned();
@@ -156,18 +161,18 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     Ok(ExitCode::Success)
 }
 
-/// Writes what a probe has found, unless the project has a host file already.
+/// Writes the probe's result, unless the project already has a host file.
 fn save_host(text: &str) -> Result<(), CommandError> {
     match create(Path::new(HOST), text) {
         Ok(()) => Ok(print(&format!(
-            "Wrote {HOST}, with what a probe found out about the engine.\n"
+            "Wrote {HOST} with the results of probing the engine.\n"
         ))?),
         Err(CommandError::Exists(_)) if Host::load(HOST).is_ok() => Ok(()),
         Err(error) => Err(error),
     }
 }
 
-/// What a directory has. Paths are relative to it, the shortest first.
+/// What was found in the project's directory. Paths are relative to it, shortest first.
 #[derive(Debug, Default)]
 struct Project {
     /// A checkout of test262, or the submodule for one.
@@ -179,20 +184,21 @@ struct Project {
     /// The arguments that the engine needs.
     extra_flags: Vec<String>,
     gtest: Vec<PathBuf>,
-    /// Further GoogleTest binaries with the names of these. They may be other builds of the same programs.
-    namesakes: Vec<PathBuf>,
+    /// Additional GoogleTest binaries whose names duplicate those in `gtest`. They may be other
+    /// builds of the same programs.
+    duplicate_names: Vec<PathBuf>,
     skip_lists: Vec<PathBuf>,
     expectations: Vec<PathBuf>,
-    /// Whether it has suites with a `suite.toml`.
+    /// Whether the project has suites with a `suite.toml`.
     has_suites: bool,
-    /// Whether the checkout of test262 in the user's own settings counts for it.
+    /// Whether the project uses the test262 checkout from the user's settings.
     has_users_test262: bool,
-    /// Whether its engine has a host file.
+    /// Whether the engine has a host file.
     has_host: bool,
 }
 
 impl Project {
-    fn survey(root: &Path) -> Self {
+    fn scan(root: &Path) -> Self {
         let mut paths = Vec::new();
         let mut walk = WalkDir::new(root)
             .min_depth(1)
@@ -240,7 +246,8 @@ impl Project {
         project
     }
 
-    /// Takes the engine of `--shell`. Returns its host file, if it is to run test262 and is built.
+    /// Uses the engine given by `--shell`. Returns its host file if it needs a host and has been
+    /// built.
     fn take_named_engine(
         &mut self,
         shell: PathBuf,
@@ -255,7 +262,8 @@ impl Project {
         host_file(shell.display().to_string(), &self.extra_flags, environment).map(Some)
     }
 
-    /// Drops programs from `shells` until the first one runs JavaScript, and returns its host file.
+    /// Drops candidates from `shells` until the first one runs JavaScript, and returns its host
+    /// file.
     fn find_engine(&mut self, environment: &Environment) -> Result<Option<String>, CommandError> {
         while let Some(shell) = self.shells.first() {
             let path = Path::new(".").join(shell).display().to_string();
@@ -265,8 +273,8 @@ impl Project {
                 Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
                 {
                     print(&format!(
-                        "{shell} does not run a file of JavaScript, so it is not the engine. If it needs arguments, \
-                         name them with --extra-flags.\n"
+                        "{shell} does not run JavaScript files, so it is not the engine. If it needs arguments, \
+                         pass them with --extra-flags.\n"
                     ))?;
                     self.shells.remove(0);
                 }
@@ -279,7 +287,7 @@ impl Project {
     fn add(&mut self, root: &Path, path: &Path) {
         let relative = path.strip_prefix(root).unwrap_or(path).to_owned();
         if path.is_dir() {
-            // A project's file cannot name a link.
+            // A project's runner.toml cannot refer to a symlink.
             let checkout = if is_wpt(path) {
                 &mut self.wpt
             } else {
@@ -303,14 +311,15 @@ impl Project {
             {
                 return;
             }
-            // This program has the names of GoogleTest's options too, and a project may keep a copy of it.
+            // Exclude `runner` itself: it also contains GoogleTest's option names, and a project
+            // may keep it in its tree.
             if is_google_test(path) && !is_this_program(path) {
-                let has_namesake = self
+                let is_duplicate = self
                     .gtest
                     .iter()
                     .any(|known| known.file_name() == path.file_name());
-                let list = if has_namesake {
-                    &mut self.namesakes
+                let list = if is_duplicate {
+                    &mut self.duplicate_names
                 } else {
                     &mut self.gtest
                 };
@@ -321,7 +330,8 @@ impl Project {
         }
     }
 
-    /// Whether the project is to run test262: it has that, or an engine and no other tests.
+    /// Whether the project should run test262: it contains test262, or it has an engine and no
+    /// other tests.
     fn wants_test262(&self) -> bool {
         self.test262.is_some()
             || !self.skip_lists.is_empty()
@@ -331,19 +341,19 @@ impl Project {
                 && self.wpt.is_none()
     }
 
-    /// Whether the project has tests that reach its engine through a host.
+    /// Whether the project has tests that need a host file: test262 or WPT.
     fn needs_host(&self) -> bool {
         self.wants_test262() || self.wpt.is_some()
     }
 
-    /// Returns the directory in which test262 is, or is to be.
+    /// Returns the directory where test262 is, or should be, checked out.
     fn checkout(&self) -> &Path {
         self.test262.as_deref().unwrap_or(Path::new("test262"))
     }
 
     /// Returns the text of `runner.toml`.
     fn settings(&self) -> String {
-        // The file is shared with people on other systems, so paths have slashes and programs no `.exe`.
+        // The file is shared with users on other systems, so use forward slashes and drop `.exe`.
         let quoted = |path: &Path| {
             let path = System::HOST.portable_program(path);
             Value::from(&*System::HOST.with_slashes(&path.to_string_lossy()))
@@ -367,7 +377,8 @@ impl Project {
         }
         let engine = "The engine to test: a path, or a name in PATH.";
         match self.shells.first() {
-            // A name alone would be looked for in PATH whenever the engine is not built.
+            // Add `./`, or the bare name would be looked up in PATH whenever the engine is not
+            // built.
             Some(shell) if shell.iter().count() == 1 && shell.is_file() => add(
                 engine,
                 format!("shell = {}", quoted(&Path::new(".").join(shell))),
@@ -410,7 +421,7 @@ impl Project {
         text
     }
 
-    /// Returns what the user should do next, each with its reason.
+    /// Returns the user's next steps, each with its reason.
     fn next_steps(&self, root: &Path) -> Vec<(String, String)> {
         let mut steps = Vec::new();
         if self.wants_test262()
@@ -429,14 +440,14 @@ impl Project {
                 "no engine was found, so the built-in QuickJS would be tested".into(),
             )),
             [_, other, ..] => steps.push((
-                // The host that was written is that of the first shell.
+                // The host file was generated for the first shell.
                 if self.has_host {
                     edit + ", and remove `host`"
                 } else {
                     edit
                 },
                 format!(
-                    "only if the engine is another one, such as {}",
+                    "only if the engine is a different program, such as {}",
                     other.display()
                 ),
             )),
@@ -448,14 +459,14 @@ impl Project {
             .is_some_and(|shell| shell == Path::new(BUILTIN));
         if self.needs_host() && !self.has_host && !is_builtin {
             steps.push((
-                "set `host` to the file of 'runner host init'".into(),
-                "once the engine is built; or a feature that it loses is only skipped".into(),
+                "set `host` to the file from 'runner host init'".into(),
+                "once the engine is built; otherwise broken features are just skipped".into(),
             ));
         }
-        for binary in &self.namesakes {
+        for binary in &self.duplicate_names {
             steps.push((
                 format!("write a suite.toml for {}", binary.display()),
-                "it is left out, as another binary has its name; see 'runner help suites'".into(),
+                "excluded, as another binary has the same name; see 'runner help suites'".into(),
             ));
         }
         let (command, why) = match self.wpt {
@@ -493,7 +504,7 @@ fn is_this_program(path: &Path) -> bool {
     own.is_ok_and(|own| path.canonicalize().is_ok_and(|path| path == own))
 }
 
-/// Whether a program is named like a shipped host, like its project, or after JavaScript.
+/// Whether a program is named after a built-in host, its project, or JavaScript.
 fn is_named_like_shell(program: &Path, root: &Path) -> bool {
     let name = program.file_stem().unwrap_or_default();
     Host::kind_of_shell(program).is_some()

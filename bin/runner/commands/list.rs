@@ -18,7 +18,7 @@ use flotilla_options::heading;
 use flotilla_report::printable::{for_stdout, printable};
 use flotilla_run::plan::{HeaderParts, PrintedNames, header};
 use flotilla_run::request::LastRun;
-use flotilla_run::tree::left_out::REFUSED;
+use flotilla_run::tree::omitted::REFUSED;
 use flotilla_run::{Intent, Request, plan};
 use flotilla_suites::{Listed, Products};
 use serde::Serialize;
@@ -28,10 +28,11 @@ use crate::runner::args::help::shown_under;
 use crate::runner::args::{Args, ListFormat, from_matches};
 use crate::runner::resolve::Listing;
 
-/// The number of tests that pass from the thread that lists them to the one that prints them at a time.
+/// The number of tests per batch sent from the listing thread to the printing thread.
 const BATCH: usize = 1024;
 
-/// Returns the command line of `runner list`: that of a run, with `--json`. Its help shows only the options that choose tests.
+/// Returns the command line of `runner list`: the run options plus `--json`. Its help shows only
+/// the options that select tests.
 pub fn command() -> Command {
     let json = clap::Arg::new("json")
         .long("json")
@@ -42,11 +43,11 @@ pub fn command() -> Command {
         .bin_name("runner list")
         .override_usage("runner list [OPTIONS] [TESTS]...")
         .about("Lists the tests that a run with these options would run")
-        .arg(json.help("Print one JSON object per line, for skipped tests too"))
+        .arg(json.help("Print one JSON object per line, including skipped tests"))
         .mut_args(|arg| shown_under(arg, &[heading::LISTING, heading::SELECTION, heading::TREE]))
 }
 
-/// Returns the options of a run that the command line of `runner list` stands for.
+/// Converts the command line of `runner list` to the equivalent run options.
 pub fn args(matches: &ArgMatches) -> Args {
     let mut args: Args = from_matches(matches);
     if matches.get_flag("json") {
@@ -73,7 +74,7 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
         Listing::Tests { format, is_ordered } => {
             let keys = plan.rerun.as_ref().map(LastRun::keys);
             let order = if is_ordered {
-                plan.order_of_starts(request)?
+                plan.start_order(request)?
             } else {
                 None
             };
@@ -114,7 +115,7 @@ struct ListedTest<'a> {
     skipped: Skipped<'a>,
     id: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    judge: Option<Judged<'a>>,
+    judge: Option<ListedJudge<'a>>,
     expected_file: Option<String>,
     reason: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -123,13 +124,13 @@ struct ListedTest<'a> {
     error: Option<&'a str>,
 }
 
-/// What Node's tests have besides their command.
+/// Additional fields for Node's tests.
 #[derive(Serialize)]
 struct NodeDetails<'a> {
     serial: bool,
     flaky: bool,
     unset_env: &'a [String],
-    /// The variables that get their values when the test starts.
+    /// The variables whose values are only set when the test starts.
     supplied_env: Vec<&'a str>,
     input: Option<String>,
     address_space: Option<u64>,
@@ -156,19 +157,19 @@ impl<'a> NodeDetails<'a> {
 
 /// The judge of a test, with the parameters that differ between tests of a suite.
 #[derive(Default, Serialize)]
-struct Judged<'a> {
+struct ListedJudge<'a> {
     kind: &'static str,
     /// Templates and filecheck: whether the test must fail.
     fails: Option<bool>,
-    /// test262: the error it must end with.
+    /// test262: the error that the test must throw.
     exception: Option<&'a str>,
     /// Whether the outcome is inverted: the test passes if it fails.
     negative: Option<bool>,
-    /// test262: whether it must print that it is complete.
+    /// test262: whether the test must print a completion message.
     r#async: Option<bool>,
 }
 
-impl<'a> Judged<'a> {
+impl<'a> ListedJudge<'a> {
     fn new(judge: &'a Judge) -> Self {
         let plain = |kind| Self {
             kind,
@@ -200,7 +201,7 @@ impl<'a> Judged<'a> {
                 ..plain("phrases")
             },
             Judge::GrokDump | Judge::PlausibleGrokDump => plain("mkgrokdump"),
-            // This is what V8's runner has for its unit tests.
+            // This matches what V8's runner reports for its unit tests.
             Judge::Checks(checks) if checks.google_test.is_some() => plain("exit code"),
             Judge::Checks(_) => plain("checks"),
             Judge::Test262 {
@@ -215,8 +216,12 @@ impl<'a> Judged<'a> {
             Judge::Node(NodeJudge {
                 negative, template, ..
             }) => {
-                let kind = template.as_ref().map_or("exit code", |it| {
-                    if it.terminal { "terminal" } else { "template" }
+                let kind = template.as_ref().map_or("exit code", |template| {
+                    if template.terminal {
+                        "terminal"
+                    } else {
+                        "template"
+                    }
                 });
                 Self {
                     negative: Some(*negative),
@@ -249,7 +254,7 @@ enum Skipped<'a> {
 /// The tests to list.
 #[derive(Clone, Copy)]
 struct Selected<'a> {
-    /// If given, only tests with these history keys that are not skipped.
+    /// If given, only tests that have one of these history keys and are not skipped are listed.
     keys: Option<&'a HashSet<u64>>,
     /// The variants to which tests are limited.
     names: &'a PrintedNames,
@@ -287,16 +292,18 @@ fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Res
     match format {
         ListFormat::Text => {
             let mut line = String::new();
-            ahead(listing, |listed| text(tree, &listed, &mut line, &mut out))?;
+            print_while_listing(listing, |listed| text(tree, &listed, &mut line, &mut out))?;
         }
-        // Not ahead: a case is made from the source that the listing has just read.
+        // No background thread here: each case is built from the source that the listing has just
+        // read.
         ListFormat::Json => listing.try_for_each(|listed| json(tree, &listed, &mut out))?,
     }
     out.flush()
 }
 
-/// Calls `print` with each test, while another thread lists the next ones: for test262, both take about as long.
-fn ahead(
+/// Calls `print` with each test while another thread lists the next ones. For test262, listing and
+/// printing take about the same time.
+fn print_while_listing(
     mut listing: impl Iterator<Item = Listed> + Send,
     print: impl FnMut(Listed) -> io::Result<()>,
 ) -> io::Result<()> {
@@ -304,7 +311,7 @@ fn ahead(
         let (batches, listed) = mpsc::sync_channel(4);
         let list = move || {
             let all = std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
-            // This fails only after `print` has.
+            // This only fails after `print` has failed.
             let _ = all
                 .take_while(|batch| !batch.is_empty())
                 .try_for_each(|batch| batches.send(batch));
@@ -316,7 +323,7 @@ fn ahead(
     })
 }
 
-/// Prints the name of a test. `line` is kept for its allocation.
+/// Prints a test's name. `line` is a reusable buffer.
 fn text(
     tree: &Products,
     listed: &Listed,
@@ -354,7 +361,7 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
     let mut line = ListedTest {
         suite: &name.suite,
         name: &name.name,
-        // A test that is skipped before it gets variants has none.
+        // A test that is skipped before variants are expanded has no variant.
         variant: Some(name.variant.as_str()).filter(|variant| !variant.is_empty()),
         heavy: listed.heavy,
         skipped,
@@ -373,7 +380,7 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
 impl<'a> ListedTest<'a> {
     /// Fills in the fields that only a runnable test has.
     fn describe(&mut self, case: &'a TestCase) {
-        self.argv = case.relative_words().collect();
+        self.argv = case.relative_args().collect();
         self.env = Cow::Borrowed(&case.env);
         self.timeout = case.timeout.as_secs_f64();
         self.expected = case.expectation.words();
@@ -382,7 +389,7 @@ impl<'a> ListedTest<'a> {
             .process
             .as_deref()
             .map(|process| NodeDetails::new(case, process));
-        self.judge = Some(Judged::new(&case.judge));
+        self.judge = Some(ListedJudge::new(&case.judge));
         self.expected_file = case.expected_file.as_ref().map(Arg::relative);
         self.reason = case.expectation.reason.as_deref();
         self.doubt = case.expectation.doubt.as_deref();
@@ -434,7 +441,7 @@ fn sources(tree: &Products) -> io::Result<()> {
             Ok(case) => case.name.path(),
             Err(unrunnable) => unrunnable.name.path(),
         };
-        // A script and a module may have one name.
+        // Compare the source file too, since a script and a module may share a name.
         let source = Some((name.clone(), tree.source_file(listed.id)));
         if std::mem::replace(&mut last, source.clone()) == source {
             continue;

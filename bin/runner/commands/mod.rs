@@ -1,4 +1,4 @@
-//! The subcommands of `runner`, and the modes of a run. Each is a plain caller of `flotilla-run`.
+//! The subcommands of `runner` and the modes of a run. Each is a thin layer over `flotilla-run`.
 
 mod bisect;
 pub mod completion;
@@ -62,7 +62,7 @@ fn command_with<A: clap::Args>(name: &str) -> Command {
     A::augment_args(Command::new("runner")).bin_name(format!("runner {name}"))
 }
 
-/// Runs one of [`SUBCOMMANDS`] with the values of its command line. Returns the exit code.
+/// Runs one of [`SUBCOMMANDS`] with its parsed arguments. Returns the exit code.
 pub fn run(
     name: &str,
     matches: &ArgMatches,
@@ -99,13 +99,13 @@ pub fn run(
     }
 }
 
-/// Returns the command line with its subcommands, for documents. A run itself is parsed without them, since any word can
-/// be the name of a suite.
+/// Returns the full command definition, including subcommands, for generating documentation. A run
+/// is parsed without the subcommands, since any argument can be a suite name.
 pub fn whole() -> Command {
     let mut whole = Args::command().disable_help_subcommand(true);
     for name in SUBCOMMANDS {
         let subcommand = match name {
-            "run" => Command::new(name).about("Runs tests; the word can be left out"),
+            "run" => Command::new(name).about("Runs tests; this is the default command"),
             _ => command(name).name(name).bin_name(format!("runner {name}")),
         };
         whole = whole.subcommand(subcommand);

@@ -1,4 +1,4 @@
-//! What commands print and create.
+//! Helpers for printing and for creating files.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -8,7 +8,7 @@ use flotilla_report::printable::for_stdout;
 
 use super::error::CommandError;
 
-/// Prints a text that may have names from outside.
+/// Prints text that may contain untrusted names.
 pub fn print(text: &str) -> io::Result<()> {
     io::stdout().lock().write_all(for_stdout(text).as_bytes())
 }
@@ -20,7 +20,7 @@ pub fn create(path: &Path, text: &str) -> Result<(), CommandError> {
         _ => CommandError::Create(path.to_owned(), error),
     })?;
     file.write_all(text.as_bytes()).map_err(|error| {
-        // Half a file would keep the next attempt from writing it.
+        // A partial file would make the next attempt fail with "already exists".
         let _ = fs::remove_file(path);
         CommandError::Create(path.to_owned(), error)
     })

@@ -1,10 +1,10 @@
-//! `runner peers`: shows the machines that a run would use, and why not.
+//! `runner peers`: shows which machines a run would use, and why it would skip the others.
 
 use clap::{Command, CommandFactory};
 use flotilla_messages::ExitCode;
 use flotilla_options::heading;
 use flotilla_report::Console;
-use flotilla_run::linux::{ExecutorRow, NetworkNeeds, survey};
+use flotilla_run::linux::{ExecutorRow, NetworkNeeds, check_machines};
 use flotilla_run::slots::local_slots;
 use flotilla_run::{Intent, Request, plan};
 use unicode_width::UnicodeWidthStr;
@@ -14,34 +14,35 @@ use super::output::print;
 use crate::runner::args::Args;
 use crate::runner::args::help::shown_under;
 
-/// Returns the command line of `runner peers`: that of a run. Its help shows only the options that choose machines.
+/// Returns the command line of `runner peers`, which accepts the run options. Its help shows only
+/// those that select machines.
 pub fn command() -> Command {
     const SHOWN: [&str; 2] = [heading::OTHER_MACHINES, heading::EXECUTORS];
     Args::command()
         .name("runner peers")
         .bin_name("runner peers")
         .override_usage("runner peers [OPTIONS] [TESTS]...")
-        .about("Shows the machines that a run with these options would use, and why not")
+        .about("Shows which machines a run with these options would use, and why not the others")
         .after_help(
-            "Any option of a run can be given. Each machine is asked, but gets no inputs and no tests; --slurm submits no job, \
+            "All run options are accepted. Each machine is contacted, but receives no inputs or tests; --slurm submits no job, \
              but the commands of --launch are run.\n\n\
-             Exit codes:\n  0  all machines that the run would ask can be used\n  1  some cannot\n  2  an invalid option, or no tree\n  \
-             5  the tree cannot be read",
+             Exit codes:\n  0  all machines that the run would contact can be used\n  1  some cannot\n  2  an invalid option, or no checkout\n  \
+             5  the checkout cannot be read",
         )
         .mut_args(|arg| shown_under(arg, &SHOWN))
 }
 
-/// Asks the machines of a request, and prints a table. Returns the exit code.
+/// Queries the request's machines and prints a table. Returns the exit code.
 pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
     let plan = plan(request, Intent::Inspect)?;
-    let machines = survey(&NetworkNeeds {
+    let machines = check_machines(&NetworkNeeds {
         request,
         tree: &plan.products,
         slots: local_slots(&request.machines)?,
         program: request.environment.program.path()?,
     })?;
     print(&table(&machines.rows))?;
-    Ok(if machines.is_lacking {
+    Ok(if machines.has_unusable {
         ExitCode::Failed
     } else {
         ExitCode::Success

@@ -1,4 +1,4 @@
-//! Does what a command line with the options of a run asks for.
+//! The entry point for every command line that takes run options.
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -11,21 +11,22 @@ use flotilla_run::{RunContext, refuse, run};
 use super::error::CommandError;
 use super::{debugger, list, peers, until_fail, verify, watch};
 use crate::runner::args::Args;
-use crate::runner::resolve::{Mode, Refusal, resolve, tell};
+use crate::runner::resolve::{Mode, Refusal, print_note, resolve};
 
-/// Resolves the command line, and does with its request what `mode` says. Returns the exit code.
+/// Resolves the command line into a request and executes it according to `mode`. Returns the exit
+/// code.
 ///
 /// # Errors
-/// Only modes that run no tests have errors. All others have a record that says what went wrong.
+/// Only modes that run no tests return errors. The others report errors through their record.
 pub fn main(args: &Args, mode: &Mode, environment: &Environment) -> Result<ExitCode, CommandError> {
-    // A command that resolves again prints only the notes that are new.
-    let told = RefCell::new(HashSet::new());
-    let tell_once = |note: String| {
-        if told.borrow_mut().insert(note.clone()) {
-            tell(note);
+    // `--watch` resolves the command line for every round, so print each note only once.
+    let printed = RefCell::new(HashSet::new());
+    let print_note_once = |note: String| {
+        if printed.borrow_mut().insert(note.clone()) {
+            print_note(note);
         }
     };
-    let request = match resolve(args, mode, environment, &tell_once) {
+    let request = match resolve(args, mode, environment, &print_note_once) {
         Ok(request) => request,
         Err(Refusal { error, request }) if mode.runs_tests() => {
             let record = refuse(
@@ -43,18 +44,19 @@ pub fn main(args: &Args, mode: &Mode, environment: &Environment) -> Result<ExitC
             .conclusion()
             .exit_code),
         Mode::UntilFail => Ok(until_fail::main(&request)),
-        Mode::Watch => Ok(watch::main(args, &request, &tell_once)),
-        Mode::Debug(words) => debugger::main(words, &request, &end_at_signals()?),
-        Mode::List(listing) => end_at_signals().and_then(|_| list::main(*listing, &request)),
-        Mode::Verify => end_at_signals().and_then(|_| verify::main(&request)),
-        Mode::Peers => end_at_signals().and_then(|_| peers::main(&request)),
-        // The notes of `resolve` were all that there is to say.
+        Mode::Watch => Ok(watch::main(args, &request, &print_note_once)),
+        Mode::Debug(words) => debugger::main(words, &request, &exit_on_signal()?),
+        Mode::List(listing) => exit_on_signal().and_then(|_| list::main(*listing, &request)),
+        Mode::Verify => exit_on_signal().and_then(|_| verify::main(&request)),
+        Mode::Peers => exit_on_signal().and_then(|_| peers::main(&request)),
+        // The notes printed by `resolve` are the only output.
         Mode::MissingData | Mode::Inquiry => Ok(ExitCode::Success),
     }
 }
 
-/// Lets a signal end the program with our exit code for it. That is for commands that have no reports to write.
-fn end_at_signals() -> Result<InterruptWatch, CommandError> {
+/// Makes a signal exit the program with the corresponding exit code. For commands that have no
+/// reports to write.
+fn exit_on_signal() -> Result<InterruptWatch, CommandError> {
     let signals =
         InterruptWatch::start(StopReason::signal_exit_code).map_err(CommandError::Signals)?;
     signals.arm();

@@ -1,7 +1,7 @@
-//! Tells a subcommand from a suite.
+//! Distinguishes a subcommand from a suite name.
 //!
-//! Only the first word can be a subcommand, and only if the tree has no suite of that name. Nothing of the tree is opened
-//! to find that out.
+//! Only the first argument can be a subcommand, and only if the checkout has no suite with that
+//! name. The check does not open the checkout.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -11,13 +11,13 @@ use flotilla_suites::{default_test_root, find_root, has_suite};
 
 use crate::runner::args::{SUBCOMMANDS, value_among};
 
-/// The first word that makes the next one a subcommand, whatever suites there are.
+/// As the first argument, this forces the next one to be a subcommand, regardless of suite names.
 const OPTION: &str = "--subcommand";
 
-/// Why it is not clear what a command line asks for.
+/// Why the subcommand cannot be determined.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubcommandError {
-    /// The word is both a subcommand and a suite.
+    /// The argument is both a subcommand and a suite.
     #[error(
         "'{name}' is both a subcommand and a suite ({})\n    the suite:      runner -- {name}, or runner \
          {name}/\n    \
@@ -25,7 +25,7 @@ pub enum SubcommandError {
         suite.display()
     )]
     Ambiguous {
-        /// The word.
+        /// The argument.
         name: &'static str,
         /// The suite's directory.
         suite: PathBuf,
@@ -33,17 +33,17 @@ pub enum SubcommandError {
     /// There is no such subcommand.
     #[error("unknown subcommand '{name}'{}\n    subcommands: {}", hint(nearest(name, SUBCOMMANDS)), SUBCOMMANDS.join(" "))]
     Unknown {
-        /// The word.
+        /// The argument.
         name: String,
     },
 }
 
-/// Returns the name of the subcommand with the words after it; `None` if the command line names none.
+/// Returns the subcommand's name and the remaining arguments; `None` if there is no subcommand.
 ///
 /// # Errors
-/// `--subcommand` names none.
-pub fn find(words: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, SubcommandError> {
-    let Some((first, rest)) = words.split_first() else {
+/// Fails if `--subcommand` is not followed by a known subcommand.
+pub fn find(args: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, SubcommandError> {
+    let Some((first, rest)) = args.split_first() else {
         return Ok(None);
     };
     let first = first.to_string_lossy();
@@ -63,12 +63,13 @@ pub fn find(words: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, S
     Ok(known(&first).ok().map(|name| (name, rest)))
 }
 
-/// Checks that the first word is not both a subcommand and a suite. `here` is the current directory.
+/// Checks that the first argument is not both a subcommand and a suite. `here` is the current
+/// directory.
 ///
 /// # Errors
 /// [`SubcommandError::Ambiguous`]
-pub fn check_not_a_suite(words: &[OsString], here: &Path) -> Result<(), SubcommandError> {
-    if let Some((first, rest)) = words.split_first()
+pub fn check_not_a_suite(args: &[OsString], here: &Path) -> Result<(), SubcommandError> {
+    if let Some((first, rest)) = args.split_first()
         && let Ok(name) = known(&first.to_string_lossy())
         && let Some(suite) = suite(name, rest, here)
     {
@@ -84,16 +85,18 @@ fn known(name: &str) -> Result<&'static str, SubcommandError> {
     })
 }
 
-/// Returns the directory of the suite with this name in the tree that the command line is about, if there is one.
-fn suite(name: &str, words: &[OsString], here: &Path) -> Option<PathBuf> {
+/// Returns the directory of the suite called `name` in the checkout that the command line refers
+/// to, if any.
+fn suite(name: &str, args: &[OsString], here: &Path) -> Option<PathBuf> {
     let suites_of = |root: PathBuf| root.join(default_test_root(&root));
     let suites = match (
-        value_among(words, "--test-root"),
-        value_among(words, "--root"),
+        value_among(args, "--test-root"),
+        value_among(args, "--root"),
     ) {
         (Some(suites), _) => here.join(suites),
         (None, Some(root)) => suites_of(here.join(root)),
-        // Most trees have no such directory. Looking for it costs less than looking for the root.
+        // Most checkouts have no such directory, and checking for it is cheaper than finding the
+        // root.
         (None, None) => {
             let has_directory = |dir: &Path| {
                 ["test", "tests"]
@@ -113,14 +116,14 @@ mod tests {
 
     use super::*;
 
-    fn words(text: &str) -> Vec<OsString> {
+    fn args(text: &str) -> Vec<OsString> {
         text.split_whitespace().map(OsString::from).collect()
     }
 
     /// Returns the subcommand of a command line, with its words.
-    fn find(words: &[OsString], here: &Path) -> Result<Option<Vec<OsString>>, SubcommandError> {
-        check_not_a_suite(words, here)?;
-        let found = super::find(words)?;
+    fn find(args: &[OsString], here: &Path) -> Result<Option<Vec<OsString>>, SubcommandError> {
+        check_not_a_suite(args, here)?;
+        let found = super::find(args)?;
         Ok(found.map(|(name, rest)| [&[name.into()], rest].concat()))
     }
 
@@ -132,10 +135,10 @@ mod tests {
         fs::create_dir_all(&suite).unwrap();
         let below = root.path().join("test/other");
         fs::create_dir_all(&below).unwrap();
-        let found = |text: &str| find(&words(text), &below);
+        let found = |text: &str| find(&args(text), &below);
         assert_eq!(
             found("diff a b"),
-            Ok(Some(words("diff a b"))),
+            Ok(Some(args("diff a b"))),
             "the directory is no suite"
         );
         fs::write(suite.join("suite.toml"), "not even TOML").unwrap();
@@ -153,9 +156,9 @@ mod tests {
             ("mjsunit diff", None),
             ("", None),
         ] {
-            assert_eq!(found(text), Ok(expected.map(words)), "{text}");
+            assert_eq!(found(text), Ok(expected.map(args)), "{text}");
         }
-        let elsewhere = |text: &str| find(&words(text), Path::new("/"));
+        let elsewhere = |text: &str| find(&args(text), Path::new("/"));
         assert!(elsewhere("diff a b").is_ok_and(|found| found.is_some()));
         for option in ["--root ", "--root="] {
             assert!(
@@ -168,13 +171,13 @@ mod tests {
     #[test]
     fn an_unknown_subcommand_is_refused_with_those_that_there_are() {
         for text in ["--subcommand dif", "--subcommand=dif"] {
-            let error = find(&words(text), Path::new("/")).unwrap_err().to_string();
+            let error = find(&args(text), Path::new("/")).unwrap_err().to_string();
             assert!(
                 error.contains("did you mean 'diff'?")
                     && error.contains("history bisect diff peers"),
                 "{error}"
             );
         }
-        assert!(find(&words("--subcommand"), Path::new("/")).is_err());
+        assert!(find(&args("--subcommand"), Path::new("/")).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! `--until-fail`: runs the same tests again and again, until a run is not green or the time is over.
+//! `--until-fail`: repeats the same tests until a run fails or the time is up.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ pub fn main(first: &Request) -> ExitCode {
             .map(|limit| limit.saturating_sub(begun.elapsed()));
         let is_over = time_left == Some(Duration::ZERO);
         if record.error.is_some() && !is_over {
-            // The error is printed, and says why there are no further rounds.
+            // The error has already been printed, and explains why there are no more rounds.
             return code;
         }
         if code != ExitCode::Success || is_over {
@@ -41,14 +41,15 @@ pub fn main(first: &Request) -> ExitCode {
     }
 }
 
-/// Returns the request that repeats a round which has passed.
+/// Returns the request for the round that follows a passing round.
 fn next_round(first: &Request, passed: &RunRecord, time_left: Option<Duration>) -> Request {
     let mut next = first.clone();
-    // The history now says that these tests pass, so `--rerun-failed` would no longer select them.
+    // Reuse the selection snapshot: the history now shows these tests as passing, so
+    // `--rerun-failed` would no longer select them.
     next.selection.snapshot.clone_from(&passed.snapshot);
     next.policy.total_timeout = time_left;
     next.policy.cut_off = CutOff::Repetition;
-    // The records of rounds that passed would soon push all other runs out.
+    // Replace the previous record, or passing rounds would soon evict all other runs.
     next.outputs.replaced_record = passed.number;
     if let Some(console) = &mut next.outputs.console {
         console.is_continued = true;
@@ -59,7 +60,7 @@ fn next_round(first: &Request, passed: &RunRecord, time_left: Option<Duration>) 
 fn why_ended(last: &RunRecord) -> String {
     let conclusion = last.conclusion();
     match conclusion.exit_code {
-        ExitCode::Success => "no unexpected outcome before --total-timeout-sec was over".into(),
+        ExitCode::Success => "no unexpected result before --total-timeout-sec expired".into(),
         ExitCode::Interrupted | ExitCode::Terminated => "interrupted".into(),
         ExitCode::Usage => "there were no tests to run".into(),
         _ if !conclusion.failures.is_empty() => "the last one failed".into(),

@@ -1,5 +1,5 @@
-//! One `runner.toml`: the user's, or that of a tree. The tree's comes with the checkout, so each option's rule decides
-//! whether it may be set there.
+//! Reads one `runner.toml`: the user's or a project's. A project's file comes with the checkout and
+//! is not trusted, so each option's rule determines whether it may be set there.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
@@ -20,30 +20,33 @@ use crate::runner::args::settings::{ALIASES, Settings};
 /// The maximum size of the file in bytes.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// A valid file.
+/// A validated `runner.toml`.
 pub struct ConfigFile {
-    /// Where it is.
+    /// The file's path.
     pub path: PathBuf,
     /// The file's settings, without the profiles.
     pub settings: Table,
     /// The file's profiles, by name.
     pub profiles: Table,
-    /// Whether it is the user's, closed to others, and not a link to some other private file.
+    /// Whether the file is owned by the user, inaccessible to others, and not a symlink to some
+    /// other private file.
     pub private: bool,
 }
 
 impl ConfigFile {
-    /// Reads a file, if there is one. With `way_out`, which is advice for the error, it must belong to the user or root.
+    /// Reads a file if it exists. If `way_out` (the advice to show in the error) is given, the file
+    /// must be owned by the user or root.
     ///
     /// # Errors
-    /// [`ConfigError`] if it cannot be read, is another user's, or is invalid.
+    /// [`ConfigError`] if the file cannot be read, belongs to another user, or is invalid.
     pub fn read(path: PathBuf, way_out: Option<&'static str>) -> Result<Option<Self>, ConfigError> {
         let unreadable = |source| ConfigError::Read {
             path: path.clone(),
             source,
         };
         let opened = open(&path);
-        // The owner of what was opened counts as well: the name may lead to another file by now.
+        // Also check the owner of the opened file, since the path may refer to a different file by
+        // now.
         let of_opened = || other_owner(&opened.as_ref().ok()?.as_ref()?.1);
         if let Some(way_out) = way_out
             && let Some(uid) = owner(&path).or_else(of_opened)
@@ -103,7 +106,8 @@ impl ConfigFile {
         })
     }
 
-    /// Returns the text of the file without `[launch]` and `[remote]`, which may contain credentials.
+    /// Returns the text of the file without `[launch]` and `[remote]`, which may contain
+    /// credentials.
     #[cfg(target_os = "linux")]
     pub fn text_without_tables(self) -> String {
         let Self {
@@ -122,14 +126,14 @@ impl ConfigFile {
     }
 }
 
-/// Returns the other user who owns a file, or the link that leads to it.
+/// Returns the uid if another user owns the file or the symlink that leads to it.
 pub fn owner(path: &Path) -> Option<u32> {
     let found = path.symlink_metadata().ok()?;
     let target = || found.is_symlink().then(|| path.metadata().ok()).flatten();
     other_owner(&found).or_else(|| other_owner(&target()?))
 }
 
-/// Whether the text of a file may have credentials.
+/// Whether a file's text may contain credentials.
 fn may_have_credentials(text: &str) -> bool {
     let mut lines = text
         .lines()
@@ -137,7 +141,7 @@ fn may_have_credentials(text: &str) -> bool {
     lines.any(|line| line.contains("headers") || line.contains("grpc") && line.contains('@'))
 }
 
-/// Returns an error with its place, but without any value.
+/// Redacts all values from an error, keeping its location.
 pub fn without_values(error: ConfigError) -> ConfigError {
     let cleaned = |detail: String| {
         let is_excerpt = |line: &&str| {
@@ -171,7 +175,7 @@ pub fn without_values(error: ConfigError) -> ConfigError {
     }
 }
 
-/// Opens a small regular file. A pipe or a device in its place neither blocks nor fills the memory.
+/// Opens a small regular file. A pipe or device at that path can neither block nor exhaust memory.
 fn open(path: &Path) -> io::Result<Option<(File, Metadata)>> {
     let is_missing = |error: &io::Error| {
         matches!(
@@ -190,25 +194,25 @@ fn open(path: &Path) -> io::Result<Option<(File, Metadata)>> {
     Ok(Some((file, found)))
 }
 
-/// A setting that a tree's file may not have.
+/// A setting that is not allowed in a project's file.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{key} {source}; if you agree with this setting, move it from the file to the command line{option}, the environment or ~/.config/flotilla/runner.toml"
+    "{key} {source}\nhelp: if you trust this setting, move it from the file to the command line{option}, the environment or ~/.config/flotilla/runner.toml"
 )]
 pub struct RefusedSetting {
     key: String,
-    /// The option for the key in parentheses, if there is one.
+    /// The equivalent command-line option in parentheses, if there is one.
     option: String,
     source: Box<Refusal>,
 }
 
-/// Why a setting is refused; reads well after its key.
+/// Why a setting is rejected. The message is appended to the setting's key.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("cannot be set by a checkout")]
     OnlyForUser,
     #[error(
-        "sends your files to other machines, so a tree's runner.toml may set it only if the file has mode 0600"
+        "sends your files to other machines, so a project's runner.toml may set it only if the file has mode 0600"
     )]
     NotPrivate,
     #[error("is not a path")]
@@ -217,20 +221,21 @@ enum Refusal {
     Outside { value: String, how: &'static str },
 }
 
-/// The rights of a tree's file.
+/// What a project's file is allowed to set.
 #[derive(Clone, Copy, Debug)]
-pub struct TreeRights<'a> {
+pub struct TreePermissions<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether the file is the user's and closed to others, which files of a checkout normally are not.
+    /// Whether the file is owned by the user and inaccessible to others, which files in a checkout
+    /// normally are not.
     pub private: bool,
 }
 
-impl TreeRights<'_> {
+impl TreePermissions<'_> {
     /// Checks the settings of the file or of one profile, and makes its paths absolute.
     ///
     /// # Errors
-    /// Which setting is refused, why, and the way out.
+    /// Returns the rejected setting, with the reason and a suggested fix.
     pub fn admit(self, layer: &mut Table) -> Result<(), RefusedSetting> {
         for option in all(Settings::OPTIONS) {
             let key = option.key();
@@ -263,9 +268,9 @@ impl TreeRights<'_> {
         Ok(())
     }
 
-    /// Replaces a path by the absolute one, if that is below the root.
+    /// Makes a path absolute, provided that it is below the root.
     fn anchor(self, value: &mut Value) -> Result<(), Refusal> {
-        // Read as the settings will read it: a path may be written in hexadecimal digits.
+        // Parse it the same way as the settings will, since a path may be hex-encoded.
         let path = OnePath::deserialize(value.clone())?;
         let path = below(self.root, &path.unwrap_or_default());
         let path = path.map_err(|how| Refusal::Outside {
@@ -277,7 +282,7 @@ impl TreeRights<'_> {
     }
 }
 
-/// Returns the absolute form of a path below the root, or how it may lead elsewhere.
+/// Returns the absolute form of a path below the root, or a description of how it could escape.
 fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
     let mut reached = root.to_owned();
     for component in path.strip_prefix(root).unwrap_or(path).components() {
@@ -303,7 +308,7 @@ mod tests {
 
     fn admitted(key: &str, value: &str, private: bool) -> Option<Table> {
         let mut layer = Table::from_iter([(key.to_owned(), value.into())]);
-        TreeRights {
+        TreePermissions {
             root: Path::new("/no/tree"),
             private,
         }

@@ -1,7 +1,7 @@
-//! Finds the first unknown key or invalid value of a `runner.toml`, with its line and column.
+//! Finds the first unknown key or invalid value in a `runner.toml`, with its line and column.
 //!
-//! [`Settings`] cannot do that itself: serde buffers the keys of flattened groups, which loses their places, and it cannot
-//! reject unknown keys there.
+//! [`Settings`] cannot do this itself: serde buffers the keys of flattened groups, which loses
+//! their locations, and cannot reject unknown keys in them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::options::hint_for;
 use crate::runner::args::Args;
 use crate::runner::args::settings::{ALIASES, Settings};
 
-/// A file or a profile, each of whose keys is known and has a valid value.
+/// A file or profile in which every key is known and has a valid value.
 pub struct ValidKeys;
 
 impl<'de> Deserialize<'de> for ValidKeys {
@@ -37,7 +37,8 @@ impl<'de> Visitor<'de> for ValidKeys {
                 "profile" => {
                     map.next_value::<BTreeMap<String, Self>>()?;
                 }
-                // These are not flattened, so `Settings` has more exact places for their mistakes.
+                // Skip these tables: they are not flattened, so `Settings` reports more precise
+                // error locations for them.
                 "launch" | "remote" => {
                     map.next_value::<IgnoredAny>()?;
                 }
@@ -48,7 +49,7 @@ impl<'de> Visitor<'de> for ValidKeys {
     }
 }
 
-/// A known key. As a seed, it checks its value.
+/// A known key. As a `DeserializeSeed`, it validates the key's value.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
 struct Key(String);

@@ -1,5 +1,5 @@
-//! The sources of a run's settings: defaults < the user's `runner.toml` < the tree's < a profile of these <
-//! environment < command line.
+//! Loads a run's settings. In increasing precedence: defaults, the user's `runner.toml`, the
+//! project's `runner.toml`, the selected profile in those files, the environment, the command line.
 
 mod file;
 mod keys;
@@ -17,11 +17,12 @@ use serde::de::Error as _;
 use toml::{Table, Value};
 
 pub use self::file::{ConfigFile, owner};
-use self::file::{TreeRights, without_values};
+use self::file::{TreePermissions, without_values};
 use super::args::settings::{ALIASES, Settings};
-use crate::options::{ConfigError, Entries, Section, environment, hint_for, lay, upper};
+use crate::options::{ConfigError, Entries, Section, environment, hint_for, merge_layers, upper};
 
-/// The file has no sections; in the environment's names it counts as one: `FLOTILLA_RUNNER__JOBS`.
+/// The file has no sections, but environment variable names treat it as one:
+/// `FLOTILLA_RUNNER__JOBS`.
 const SECTION: &str = "runner";
 /// The settings as a section.
 const SECTIONS: &[Section] = &[Section {
@@ -29,22 +30,23 @@ const SECTIONS: &[Section] = &[Section {
     options: Settings::OPTIONS,
     entries: Entries::Nested,
 }];
-/// The prefix of variables that are settings, or that look like one and get a warning.
+/// The prefix of variables that are settings, or that look like settings and cause a warning.
 const VARIABLE_PREFIX: &str = "FLOTILLA_RUNNER";
-/// The variable that chooses a profile if `--profile` does not.
+/// The variable that selects a profile if `--profile` is not given.
 pub const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
 
 /// The sources of the settings of one invocation.
 pub struct Sources<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether the user has named the root, and so accepts a file there whoever owns it.
+    /// Whether the user specified the root, and therefore trusts a file there regardless of its
+    /// owner.
     pub root_given: bool,
     /// The user's own file.
     pub user_file: UserFile<'a>,
     /// Whether `runner.toml` is read.
     pub file: bool,
-    /// The profile that `--profile` names.
+    /// The profile selected by `--profile`.
     pub profile: Option<&'a str>,
     /// The environment.
     pub variables: &'a [(OsString, OsString)],
@@ -55,9 +57,9 @@ pub struct Sources<'a> {
 /// Where the user's own `runner.toml` comes from.
 #[derive(Clone, Copy)]
 pub enum UserFile<'a> {
-    /// From their configuration directory, if they have one.
+    /// From the user's configuration directory, if there is one.
     In(Option<&'a Path>),
-    /// From the outer process of `--sandbox`, as its path and its text, if there is one.
+    /// From the outer process of `--sandbox`, as a path and its contents, if the file exists.
     Passed(Option<&'a (OsString, String)>),
 }
 
@@ -84,9 +86,9 @@ pub fn read_user_file(path: PathBuf) -> Result<Option<ConfigFile>, ConfigError> 
 pub struct RunnerConfig {
     /// The settings.
     pub settings: Settings,
-    /// What they would be without the command line.
+    /// The settings without the command line applied.
     pub configured: Settings,
-    /// One line for each variable that is ignored.
+    /// One warning per ignored environment variable.
     pub warnings: Vec<String>,
 }
 
@@ -97,8 +99,8 @@ struct Sections {
     runner: Settings,
 }
 
-/// Merges all layers. The files are `runner.toml` in the root and in the user's configuration directory; both are
-/// optional.
+/// Merges all layers. The files are `runner.toml` in the root and in the user's configuration
+/// directory; both are optional.
 ///
 /// # Errors
 /// [`ConfigError`] if a layer is invalid, or there is no such profile.
@@ -111,7 +113,7 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let profile = match sources.profile {
         Some(name) => Some(name.to_owned()),
         None if sources.file => named,
-        // With --no-config, the variable that names a profile is ignored.
+        // --no-config also ignores the profile variable.
         None => None,
     };
     let (variables, warnings) = variable_layers(sources.variables)?;
@@ -129,7 +131,8 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     })
 }
 
-/// Returns a layer for each variable that is a setting, the lowest first, and a warning for each that only looks like one.
+/// Returns a layer for each setting variable, lowest precedence first, and a warning for each
+/// variable that only looks like one.
 fn variable_layers(
     variables: &[(OsString, OsString)],
 ) -> Result<(Vec<Table>, Vec<String>), ConfigError> {
@@ -138,7 +141,7 @@ fn variable_layers(
     environment(SECTIONS, foreign, variables, check).map_err(without_values)
 }
 
-/// Returns the settings of these variables by their keys, as they were written.
+/// Returns the raw settings from these variables, by key.
 ///
 /// # Errors
 /// A variable is invalid.
@@ -152,11 +155,11 @@ pub fn variable_settings(variables: &[(OsString, OsString)]) -> Result<Table, Co
     Ok(settings)
 }
 
-/// Returns the layers of the variables, and then that of the command line.
+/// Returns the environment layers, followed by the command-line layer.
 fn layers_above(variables: &[Table], options: &Settings) -> Result<Vec<Table>, ConfigError> {
     let mut above = Vec::new();
     for layer in variables {
-        // Cannot fail: `check` has read the layer.
+        // Cannot fail: `check` has already validated the layer.
         let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else {
             continue;
         };
@@ -165,19 +168,19 @@ fn layers_above(variables: &[Table], options: &Settings) -> Result<Vec<Table>, C
                 .get(SECTION)
                 .is_some_and(|keys| keys.get(key).is_some())
         };
-        above.push(layer_of(&from_here(runner)?, given)?);
+        above.push(layer_of(&resolve_from_cwd(runner)?, given)?);
     }
-    above.push(layer_of(&from_here(options.clone())?, is_given)?);
+    above.push(layer_of(&resolve_from_cwd(options.clone())?, is_given)?);
     Ok(above)
 }
 
-/// Merges layers, the lowest first, and finds the programs and files that a `runner.toml` names. Those of the command line
-/// and the environment are absolute already.
+/// Merges layers, lowest precedence first, and resolves the programs and files that a `runner.toml`
+/// specifies. Paths from the command line and the environment are already absolute.
 fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
-    keep_with_their_server(&mut layers, SECTION);
+    drop_remote_of_other_servers(&mut layers, SECTION);
     let Sections {
         runner: mut settings,
-    } = lay(SECTIONS, layers)?;
+    } = merge_layers(SECTIONS, layers)?;
     for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
         .into_iter()
         .flatten()
@@ -202,14 +205,15 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
     Ok(settings)
 }
 
-/// Returns a variable under our name of its setting.
+/// Renames a variable that uses an alias to its setting's canonical name.
 fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
     let variable = |key: &str| format!("{VARIABLE_PREFIX}__{}", upper(key));
     let own = ALIASES.iter().find(|(alias, _)| name == *variable(alias));
     (own.map_or(name, |(_, key)| variable(key).into()), value)
 }
 
-/// Returns the checkout of test262 that the `runner.toml` of a tree names, if the file is the user's and valid.
+/// Returns the test262 checkout that a project's `runner.toml` specifies, if the file is valid and
+/// owned by the user.
 pub fn test262_of(root: &Path) -> Option<PathBuf> {
     let file = ConfigFile::read(root.join(SETTINGS_FILE), Some("")).ok()??;
     root.join(file.settings.get("test262")?.as_str()?)
@@ -217,7 +221,8 @@ pub fn test262_of(root: &Path) -> Option<PathBuf> {
         .ok()
 }
 
-/// Returns the name of a kind of host as it is, and that of a file in `dir` as its path.
+/// Resolves a `host` value: a host kind is returned unchanged, and a file in `dir` becomes an
+/// absolute path.
 fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     let is_kind = flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
     let file = dir.join(&host);
@@ -228,13 +233,14 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     }
 }
 
-/// The layers of the files, the lowest first: the user's settings, the tree's, then their profiles in the same order.
+/// Returns the file layers, lowest precedence first: the user's settings, the project's, then their
+/// profiles in the same order.
 fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table>, ConfigError> {
     let mut user = sources.user_file.read()?;
-    let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
+    let way_out = "if you trust it, pass the checkout to --root; --no-config ignores it";
     let path = sources.root.join(SETTINGS_FILE);
     let tree = ConfigFile::read(path, (!sources.root_given).then_some(way_out))?;
-    // The user's checkout of test262 must not join every tree.
+    // The user's test262 checkout must not be added to a project that has other suites.
     let names_suites = |file: &ConfigFile| {
         ["gtest", "test-root", "wpt"]
             .iter()
@@ -251,7 +257,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
             user.settings.remove("test262");
         }
     }
-    // The user's checkout of WPT would take the place of a tree's own suites.
+    // Ignore the user's WPT checkout in a project that has suites, since it would replace them.
     if let Some(user) = &mut user
         && guide(sources.root).is_some()
     {
@@ -261,13 +267,13 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
     let mut of_profile = Vec::new();
     for (file, of_tree) in [(&user, false), (&tree, true)] {
         let Some(file) = file else { continue };
-        let rights = TreeRights {
+        let permissions = TreePermissions {
             root: sources.root,
             private: file.private,
         };
         let layer = |settings: &Table| {
             let mut settings = settings.clone();
-            if of_tree && let Err(refused) = rights.admit(&mut settings) {
+            if of_tree && let Err(refused) = permissions.admit(&mut settings) {
                 return Err(ConfigError::Content {
                     path: file.path.clone(),
                     detail: refused.to_string(),
@@ -300,7 +306,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
     Ok(layers)
 }
 
-/// The nearest profile name as a hint, else the list of profiles.
+/// Suggests the closest profile name, or else lists all profiles.
 fn other_profiles(name: &str, known: &[String]) -> String {
     match hint_for(name, known) {
         hint if !hint.is_empty() => hint,
@@ -309,7 +315,7 @@ fn other_profiles(name: &str, known: &[String]) -> String {
     }
 }
 
-/// The settings that were given, as a layer.
+/// Converts the explicitly given settings to a layer.
 fn layer_of(
     settings: &Settings,
     given: impl Fn(&str, &Value) -> bool,
@@ -326,8 +332,9 @@ fn layer_of(
     Ok(section(table))
 }
 
-/// Makes the paths in a value absolute: those of the command line and the environment are relative to the current
-/// directory. Paths in `runner.toml` are relative to the root, as `--outdir` always is.
+/// Makes the paths in a value absolute. Paths from the command line and the environment are
+/// relative to the current directory. Paths in `runner.toml` are relative to the root, as
+/// `--outdir` always is.
 fn make_absolute(value: &mut Value) {
     match value {
         Value::Array(values) => values.iter_mut().for_each(make_absolute),
@@ -339,8 +346,8 @@ fn make_absolute(value: &mut Value) {
     }
 }
 
-/// Whether a command line with this value has the option: a flag there cannot be false, and an empty list means none
-/// was given.
+/// Whether this value means that the option was passed: a command-line flag cannot be false, and an
+/// empty list means that it was absent.
 fn is_given(_: &str, value: &Value) -> bool {
     match value {
         Value::Boolean(given) => *given,
@@ -363,11 +370,12 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
     runner.check().map_err(toml::de::Error::custom)
 }
 
-/// Expands `~`, and finds the programs and files that the command line or the environment names.
+/// Expands `~`, and resolves the programs and files specified on the command line or in the
+/// environment.
 ///
 /// # Errors
 /// [`ConfigError::Path`]
-fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
+fn resolve_from_cwd(mut settings: Settings) -> Result<Settings, ConfigError> {
     for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
         .into_iter()
         .flatten()
@@ -408,8 +416,9 @@ fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
     which::which(name).ok()
 }
 
-/// Removes `[remote]` from all layers below one that names another server. `section` has the settings of a layer.
-fn keep_with_their_server(layers: &mut [Table], section: &str) {
+/// Removes `[remote]` from all layers below one that specifies a different server. `section` is the
+/// key that holds a layer's settings.
+fn drop_remote_of_other_servers(layers: &mut [Table], section: &str) {
     let mut known = None;
     for at in 0..layers.len() {
         let url = layers[at]
@@ -719,7 +728,7 @@ mod tests {
                 &format!("s.remote.url = '{url}'"),
             ];
             let mut layers = texts.map(|text| text.parse::<Table>().unwrap());
-            keep_with_their_server(&mut layers, "s");
+            drop_remote_of_other_servers(&mut layers, "s");
             assert_eq!(layers[0].to_string().contains("secret"), is_kept, "{url}");
         }
     }

@@ -1,4 +1,4 @@
-//! The contradictions that clap cannot see, because a file of settings may be part of them.
+//! Checks for conflicts that clap cannot detect, because they may involve a settings file.
 
 use std::ffi::OsString;
 
@@ -6,13 +6,13 @@ use flotilla_messages::with_bytes_shown;
 use flotilla_run::Request;
 
 use super::error::ResolveError;
-use super::groups::Given;
+use super::groups::ResolveInputs;
 use super::locate::check_visible;
 use super::mode::Mode;
 
-/// Checks that a request can be followed, as far as that is known without its tree.
-pub fn check(given: &Given<'_>, request: &Request) -> Result<(), ResolveError> {
-    let Given { args, mode, .. } = *given;
+/// Validates a request, as far as possible without opening its tree.
+pub fn check(given: &ResolveInputs<'_>, request: &Request) -> Result<(), ResolveError> {
+    let ResolveInputs { args, mode, .. } = *given;
     names_as_text("TESTS", &given.located.tests)?;
     names_as_text("--exclude", &args.exclude)?;
     if *mode == Mode::Inquiry {
@@ -38,10 +38,10 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), ResolveError> {
     Ok(())
 }
 
-/// Returns names of tests as text. `option` says where they stand.
+/// Converts test names to strings. `option` identifies their source in errors.
 ///
 /// # Errors
-/// One is empty, or not UTF-8.
+/// Fails if a name is empty or not UTF-8.
 pub fn names_as_text(
     option: &'static str,
     names: &[OsString],
@@ -61,9 +61,9 @@ pub fn names_as_text(
     Ok(texts)
 }
 
-/// Returns why options cannot be used together, if they cannot.
-fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
-    let Given { args, mode, .. } = *given;
+/// Returns the error message if the options conflict.
+fn conflict(given: &ResolveInputs<'_>, request: &Request) -> Option<&'static str> {
+    let ResolveInputs { args, mode, .. } = *given;
     let outputs = &request.outputs;
     if args.shuffle.is_some() && (args.settings.no_sorting || args.settings.order.is_some()) {
         return Some("--shuffle cannot be used with --order or --no-sorting");
@@ -72,13 +72,11 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
         && let Some(list) = &args.test_list
         && list.metadata().is_ok_and(|found| !found.is_file())
     {
-        return Some(
-            "--watch reads the list of --test-list for each run, so that must be a regular file",
-        );
+        return Some("--watch rereads --test-list for each run, so it must be a regular file");
     }
     if matches!(mode, Mode::Watch | Mode::UntilFail) && request.machines.listens() {
         return Some(
-            "--listen cannot be used with --watch or --until-fail: workers end with the first run",
+            "--listen cannot be used with --watch or --until-fail: workers exit after the first run",
         );
     }
     if !mode.runs_tests() {
@@ -86,7 +84,7 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
     }
     if outputs.updates_expected && outputs.reports.write_expectations.is_some() {
         return Some(
-            "--update cannot be used with --write-expectations, which would list the updated tests as failures; run --update first",
+            "--update cannot be used with --write-expectations, which would list the updated tests as failures\nhelp: run --update first",
         );
     }
     let baseline = request.policy.baseline.as_ref()?;
@@ -99,13 +97,13 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
         && (outputs.updates_expected || outputs.reports.write_expectations.is_some())
     {
         return Some(
-            "--baseline-ok cannot be used with --update or --write-expectations, which would miss the excused failures",
+            "--baseline-ok cannot be used with --update or --write-expectations, which would miss the tolerated failures",
         );
     }
     None
 }
 
-/// Fails if tests are chosen in a way that the tree's own runner does not know.
+/// Fails if the tests are selected in a way that the upstream runner does not support.
 fn check_verifiable(request: &Request) -> Result<(), ResolveError> {
     let selection = &request.selection;
     if !selection.exclude.is_empty() {

@@ -1,31 +1,31 @@
-//! Why a command line has no request.
+//! Errors from resolving a command line into a request.
 
 use std::io;
 use std::path::PathBuf;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, shell_words};
-use flotilla_run::tree::engines::NoGoogleTest;
+use flotilla_run::tree::engines::NotGoogleTest;
 
 use crate::options::ConfigError;
 
-/// Why a command line has no request.
+/// Why a command line cannot be resolved into a request.
 #[derive(Debug, thiserror::Error)]
 pub enum ResolveError {
-    #[error("cannot open the tree {}: {}", .0.display(), .1)]
+    #[error("cannot open the checkout {}: {}", .0.display(), .1)]
     Root(PathBuf, #[source] io::Error),
-    #[error("no test tree in this directory{}", if *.is_sandboxed {
-        ", and --sandbox does not look above it\nhelp: run this in the root of the checkout, or name that with --root"
+    #[error("no checkout with tests in this directory{}", if *.is_sandboxed {
+        ", and --sandbox does not look above it\nhelp: run this in the root of the checkout, or pass it to --root"
     } else {
-        " or above it\n    to set up your own project: runner init\n    \
-         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR"
+        " or above it\nhelp: to set up your own project, run `runner init`\n\
+         help: for a checkout of V8, Node.js or test262 elsewhere, pass --root DIR"
     })]
     NoRoot { is_sandboxed: bool },
     #[error(transparent)]
-    NoGoogleTest(#[from] NoGoogleTest),
-    #[error("TESTS lead into a second checkout of test262, {}; a run can have only one", .0.display())]
+    NotGoogleTest(#[from] NotGoogleTest),
+    #[error("TESTS refer to a second checkout of test262, {}; a run can have only one", .0.display())]
     SecondCheckout(PathBuf),
-    #[error("the root of the tree now seems to be {}; start runner again if that is right", .0.display())]
+    #[error("the root of the checkout now seems to be {}\nhelp: if that is correct, restart runner", .0.display())]
     MovedRoot(PathBuf),
     #[error(transparent)]
     Foreign(#[from] ForeignTree),
@@ -37,7 +37,7 @@ pub enum ResolveError {
     Hidden { path: PathBuf, target: PathBuf },
     #[error(transparent)]
     Config(Box<ConfigError>),
-    #[error("{0}: the name of a test is empty; is a variable unset?")]
+    #[error("{0}: the name of a test is empty\nhelp: check for an unset variable")]
     EmptyName(&'static str),
     #[error("invalid test name {0}: not UTF-8")]
     NotText(String),
@@ -47,10 +47,10 @@ pub enum ResolveError {
         count: String,
         from: &'static str,
     },
-    /// The options cannot be followed together, for this reason.
+    /// The options conflict, for this reason.
     #[error("{0}")]
     Refused(String),
-    #[error("verify does not take {0}: the tree's own runner has no such thing")]
+    #[error("verify does not support {0}: the upstream runner has no equivalent")]
     NotVerifiable(&'static str),
 }
 
@@ -61,7 +61,8 @@ impl From<ConfigError> for ResolveError {
 }
 
 impl ResolveError {
-    /// Tells errors that the user can mend on the command line from those of the tree or the machine.
+    /// The exit code, which distinguishes usage errors from problems with the checkout or the
+    /// machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Config(error) if matches!(**error, ConfigError::OtherOwner { .. }) => {
@@ -70,7 +71,7 @@ impl ResolveError {
             Self::Foreign(_) => ExitCode::Broken,
             Self::Root(..)
             | Self::NoRoot { .. }
-            | Self::NoGoogleTest(_)
+            | Self::NotGoogleTest(_)
             | Self::SecondCheckout(_)
             | Self::MovedRoot(_)
             | Self::Config(_)
@@ -84,10 +85,10 @@ impl ResolveError {
     }
 }
 
-/// A part of a tree that belongs to neither the user nor root.
+/// A file or directory in the checkout that belongs to neither the user nor root.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot use the tree that was found: {} belongs to another user (uid {uid}); if you trust it, pass --root {}",
+    "cannot use the checkout that was found: {} belongs to another user (uid {uid})\nhelp: if you trust it, pass --root {}",
     path.display(),
     String::from_utf8_lossy(&shell_words::word(root))
 )]

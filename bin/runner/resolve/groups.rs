@@ -1,4 +1,4 @@
-//! Makes each group of a request from the options and the merged settings.
+//! Builds each part of a request from the options and the merged settings.
 
 use std::ffi::OsString;
 use std::num::NonZeroU32;
@@ -22,22 +22,23 @@ use super::mode::Mode;
 use crate::runner::args::settings::{self, ChangingInputs, Confirm, Flaky, Settings};
 use crate::runner::args::{Args, SUBCOMMANDS};
 
-/// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
+/// The upstream runner's timeout for `runner verify`. It is long because that runner lists only
+/// about a thousand tests per second.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// All that a request is made from.
+/// Everything that a request is built from.
 #[derive(Clone, Copy)]
-pub struct Given<'a> {
+pub struct ResolveInputs<'a> {
     pub args: &'a Args,
-    /// The merged settings. `args` has only those of the command line.
+    /// The merged settings. `args` only contains those from the command line.
     pub settings: &'a Settings,
     pub located: &'a Located,
     pub mode: &'a Mode,
     pub environment: &'a Environment,
 }
 
-impl Given<'_> {
-    /// Makes the request. That cannot fail, so that a command line which is refused has one too.
+impl ResolveInputs<'_> {
+    /// Builds the request. This cannot fail, so that even a rejected command line has a request.
     pub fn request(&self) -> Request {
         let test_root = self.settings.suites.test_root.as_deref();
         let layout = Layout::at(&self.located.root, test_root);
@@ -81,7 +82,7 @@ impl Given<'_> {
                 .builds
                 .shell
                 .clone()
-                .filter(|typed| is_name_for_path(typed)),
+                .filter(|typed| is_looked_up_in_path(typed)),
             suites: settings.suites.clone(),
         }
     }
@@ -100,10 +101,10 @@ impl Given<'_> {
         let tests = lossy(&self.located.tests);
         let mut subcommands = tests.clone();
         subcommands.retain(|test| SUBCOMMANDS.contains(&test.as_str()));
-        // --quickcheck is that of V8 9.2 standard_runner.py.
+        // --quickcheck follows standard_runner.py in V8 9.2.
         let quick = args.quickcheck.then_some(Filter::Skip);
         Selection {
-            // A list of tests is strict, and so is a subcommand in the wrong place.
+            // No substring matching for a test list, or for a misplaced subcommand.
             may_be_part: args.test_list.is_none()
                 && *self.mode != Mode::Verify
                 && subcommands.is_empty(),
@@ -137,7 +138,8 @@ impl Given<'_> {
         }
     }
 
-    /// Returns the shard to run. GoogleTest's variables, which sharded bots set, override the options, as in V8.
+    /// Returns the shard to run. GoogleTest's variables, which sharded bots set, override the
+    /// options, as in V8.
     ///
     /// # Errors
     /// There is no such shard.
@@ -158,7 +160,7 @@ impl Given<'_> {
         Shard::new(run, count).map(Some).ok_or(invalid)
     }
 
-    /// Returns the shard that GoogleTest's variables ask for.
+    /// Returns the shard specified by GoogleTest's environment variables.
     ///
     /// # Errors
     /// There is no such shard.
@@ -184,7 +186,8 @@ impl Given<'_> {
 
     fn invocation(&self, layout: Layout) -> Invocation {
         let mut invocation = self.settings.invocation.clone();
-        // The options of another layout must not reach a suite, nor the history. The plan names those that were typed.
+        // Options for another layout must not reach a suite or the history. The plan reports any
+        // that were passed explicitly.
         if layout != Layout::V8 {
             invocation.v8 = V8Options::default();
         }
@@ -198,12 +201,12 @@ impl Given<'_> {
         } else {
             invocation.node = NodeOptions::default();
         }
-        // Only a cold result clears a failure in the history.
+        // Disable `--warm`, because only a cold result clears a failure in the history.
         if self.args.control.rerun_failed.is_some() {
             invocation.test262.warm = None;
             invocation.test262.warm_check = None;
         }
-        // For V8's runner, 0 asks for a new seed.
+        // In V8's runner, 0 requests a new seed.
         invocation.random_seed.take_if(|seed| *seed == 0);
         invocation
     }
@@ -221,7 +224,7 @@ impl Given<'_> {
             tolerates_failures: control.baseline_ok,
         });
         let confirm_failures = match settings.confirm_failures {
-            // Only this machine has the baseline, so each failure of a peer must run here as well.
+            // Only this machine has the baseline, so every failure on a peer must be rerun here.
             _ if baseline.is_some() => ConfirmFailures::All,
             None | Some(Confirm::Auto) => ConfirmFailures::Auto,
             Some(Confirm::All) => ConfirmFailures::All,
@@ -249,7 +252,8 @@ impl Given<'_> {
                 .total_timeout_sec
                 .filter(|limit| *limit > 0)
                 .map(seconds),
-            // The total timeout is the regular end of --until-fail, but only once every test has run.
+            // The total timeout is the normal way for --until-fail to finish, but only once every
+            // test has run.
             cut_off: if *mode == Mode::UntilFail {
                 CutOff::Fails
             } else {
@@ -258,7 +262,7 @@ impl Given<'_> {
             list_timeout: settings.list_timeout.map(seconds).or(default_list_timeout),
             baseline,
             confirm_failures,
-            // With --watch, the next run is for the new engine.
+            // With --watch, a changed engine starts a new run instead.
             allows_changing_inputs: settings.changing_inputs == Some(ChangingInputs::Allow)
                 && *mode != Mode::Watch,
             stacks: settings.stacks,
@@ -266,8 +270,8 @@ impl Given<'_> {
         }
     }
 
-    /// Returns how often each test runs. A given seed is used for all runs (V8 13.8 testproc/seed.py), so that one can
-    /// bisect a flaky test with the same seed.
+    /// Returns how many times each test runs. A given seed is used for all runs (V8 13.8
+    /// testproc/seed.py), so that a flaky test can be bisected with a fixed seed.
     fn repeats(&self) -> Repeats {
         let special = &self.args.special;
         if let Some(count) = special.stress.filter(|count| count.get() > 1) {
@@ -287,7 +291,7 @@ impl Given<'_> {
         }
     }
 
-    /// Whether tests that pass run again.
+    /// Whether passing tests are run repeatedly.
     fn runs_tests_again(&self) -> bool {
         self.repeats().is_several() || *self.mode == Mode::UntilFail
     }
@@ -299,8 +303,11 @@ impl Given<'_> {
             Some(1)
         } else if settings.max_fail.is_some() {
             settings.max_fail
-        } else if is_stress || args.special.updates_expected() || self.list_to_write().is_some() {
-            // Failures are counted or recorded, so none ends the run.
+        } else if is_stress
+            || args.special.updates_expected()
+            || self.expectations_to_write().is_some()
+        {
+            // Failures are being counted or recorded, so none should stop the run.
             Some(0)
         } else if *self.mode == Mode::UntilFail {
             Some(1)
@@ -320,17 +327,18 @@ impl Given<'_> {
             let jobs = self.environment.text("JOBS");
             machines.jobs = jobs.and_then(|jobs| jobs.parse().ok());
         }
-        // The command that reruns a rare failure must not take its result from the cache.
+        // Record that the cache is off as an option, so that the printed command for rerunning a
+        // rare failure bypasses it too.
         if self.runs_tests_again() && machines.remote.url.is_some() {
             machines.executors.remote_cache = machines.remote.cache;
         }
-        // An option that names a machine overrides `no-network` of a file.
-        if self.names_machines() {
+        // An option that specifies a machine overrides `no-network` in a file.
+        if self.specifies_machines() {
             machines.no_network = false;
         }
         let no_capture = self.settings.console.no_capture;
         if no_capture {
-            // The output of one test at a time is shown, and only this machine has it at once.
+            // Output is streamed one test at a time, which is only possible on this machine.
             machines.jobs = Some(1);
             machines.local_jobs = None;
         }
@@ -343,7 +351,7 @@ impl Given<'_> {
         machines
     }
 
-    fn names_machines(&self) -> bool {
+    fn specifies_machines(&self) -> bool {
         let given = &self.args.executors;
         !given.ssh.is_empty()
             || !given.launch.is_empty()
@@ -352,7 +360,8 @@ impl Given<'_> {
             || given.remote.is_some()
     }
 
-    /// Returns the table `[launch]` with the options that override it. Arguments for sbatch are added.
+    /// Returns the `[launch]` table with command-line overrides applied. sbatch arguments are
+    /// appended.
     fn launch(&self) -> LaunchTable {
         let given = &self.args.executors;
         let mut launch = self.settings.launch.clone().unwrap_or_default();
@@ -375,13 +384,14 @@ impl Given<'_> {
         join.listen = given.listen.clone().or(join.listen.take());
         join.id = given.join_id.clone().or(join.id.take());
         if let Some(file) = &given.join_secret_file {
-            // The paths of the table begin at the root, but a typed one begins here.
+            // Paths in the table are relative to the root, but this one is relative to the current
+            // directory.
             join.secret_file = Some(std::path::absolute(file).unwrap_or_else(|_| file.clone()));
         }
         launch
     }
 
-    /// Returns the table `[remote]` with the options that override it.
+    /// Returns the `[remote]` table with command-line overrides applied.
     fn remote(&self) -> RemoteTable {
         let given = &self.args.executors;
         let mut remote = self.settings.remote.clone().unwrap_or_default();
@@ -398,7 +408,7 @@ impl Given<'_> {
         }
         remote.cache = given.remote_cache.or(remote.cache);
         if self.runs_tests_again() {
-            // These tests are meant to run again, whatever an action cache knows.
+            // These tests must actually run again, even if the action cache has a result.
             remote.cache = Some(CacheMode::Off);
         }
         remote
@@ -422,7 +432,7 @@ impl Given<'_> {
         Outputs {
             console: Some(settings.console.clone()),
             reports: ReportOptions {
-                write_expectations: self.list_to_write(),
+                write_expectations: self.expectations_to_write(),
                 is_projects_list: self.writes_projects_list(),
                 ..settings.reports.clone()
             },
@@ -441,13 +451,14 @@ impl Given<'_> {
         }
     }
 
-    /// Whether `--write-expectations` has no file.
+    /// Whether `--write-expectations` was passed without a file.
     fn writes_projects_list(&self) -> bool {
         self.args.settings.write_expectations == Some(None)
     }
 
-    /// Returns the file of `--write-expectations`. By default, that is the last plain list that the run reads.
-    fn list_to_write(&self) -> Option<PathBuf> {
+    /// Returns the file of `--write-expectations`. By default, that is the last plain list that the
+    /// run reads.
+    fn expectations_to_write(&self) -> Option<PathBuf> {
         if !self.writes_projects_list() {
             return self.settings.write_expectations.clone().flatten();
         }
@@ -466,7 +477,8 @@ impl Given<'_> {
         Some(list.strip_prefix(here).unwrap_or(&list).to_owned())
     }
 
-    /// Returns the file of the HTML report. `--open` alone has one in the user's cache.
+    /// Returns the path of the HTML report. With only `--open`, it is in the user's cache
+    /// directory.
     fn page(&self) -> Option<PathBuf> {
         let named = &self.settings.live.html;
         if named.is_some() || !self.args.control.open {
@@ -482,7 +494,7 @@ impl Given<'_> {
     }
 }
 
-/// Returns the step of GitHub Actions, if the process is part of a job there or has `-p actions`.
+/// Returns the GitHub Actions step, if the process runs in a job there or `-p actions` was passed.
 pub fn github_step(
     environment: &Environment,
     no_github: bool,
@@ -507,14 +519,14 @@ pub fn github_step(
     })
 }
 
-/// Whether a value of `--shell` is looked for in PATH.
-fn is_name_for_path(typed: &str) -> bool {
+/// Whether a `--shell` value is looked up in PATH.
+fn is_looked_up_in_path(typed: &str) -> bool {
     typed != BUILTIN
         && !typed.contains(std::path::is_separator)
         && !System::HOST.program(Path::new(typed)).exists()
 }
 
-/// Returns names of tests as text. A request with one that is not UTF-8 is refused.
+/// Converts test names lossily. A request with a name that is not UTF-8 is rejected later.
 fn lossy(names: &[OsString]) -> Vec<String> {
     names
         .iter()

@@ -1,7 +1,8 @@
-//! Finds the root of the tree, and the suites that TESTS name by a path outside it.
+//! Finds the root of the checkout, and any suites that TESTS refer to by a path outside it.
 //!
-//! A tree decides which programs run. Whoever can write to a directory above the current one, such as `/tmp`, can make it
-//! look like a root (as in git's CVE-2022-24765), so a tree that was found, not named, must be the user's own.
+//! A checkout determines which programs run. Anyone who can write to an ancestor of the current
+//! directory, such as `/tmp`, can make it look like a root (as in git's CVE-2022-24765), so a
+//! checkout that was discovered rather than specified must be owned by the user.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -11,30 +12,32 @@ use flotilla_messages::System;
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_run::request::Environment;
-use flotilla_run::tree::engines::{NoGoogleTest, is_loose_program};
+use flotilla_run::tree::engines::{NotGoogleTest, is_loose_program};
 use flotilla_suites::{Layout, SETTINGS_FILE, find_root, is_google_test, is_test262};
 
 use super::error::{ForeignTree, ResolveError};
 use crate::runner::args::Args;
 use crate::runner::config::{self, owner};
 
-/// The tree that a command line is about.
+/// The checkout that a command line refers to.
 #[derive(Default)]
 pub struct Located {
-    /// The root, without links.
+    /// The root, with symlinks resolved.
     pub root: PathBuf,
-    /// Whether a command in this directory must name it: it was named, or only TESTS lead to it.
+    /// Whether a command run from this directory must specify the root: it was given explicitly, or
+    /// was only found through TESTS.
     pub is_named: bool,
-    /// TESTS, with names of suites in the place of the paths of GoogleTest binaries.
+    /// TESTS, with the paths of GoogleTest binaries replaced by suite names.
     pub tests: Vec<OsString>,
-    /// These binaries.
+    /// The GoogleTest binaries found in TESTS.
     pub gtest: Vec<PathBuf>,
-    /// The checkout of test262 that TESTS lead into, if that is a suite of a project.
+    /// The test262 checkout that TESTS point into, if it is one of a project's suites.
     pub test262: Option<PathBuf>,
 }
 
-/// Finds the root: as given, else above the current directory. If the command line names suites, the current directory does
-/// not have to look like a tree. In the sandbox, the root is never above the current directory.
+/// Finds the root: the given one, or else the nearest at or above the current directory. If the
+/// command line specifies suites, the current directory does not have to look like a checkout. In
+/// the sandbox, the root is never above the current directory.
 ///
 /// # Errors
 /// There is no root, or one that was not given belongs to neither the user nor root.
@@ -44,7 +47,8 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
         None => find_root(&here()?).map(project_around),
     };
     if let Some(view) = &environment.sandbox {
-        // A hidden suite or build could change what kind of tree this is, so this comes first.
+        // Check this first: a suite or build that the sandbox hides could change the detected
+        // layout.
         let mut paths = key_paths(view.checkout());
         paths.push(view.checkout().join(SETTINGS_FILE));
         paths.retain(|path| path.is_symlink());
@@ -56,7 +60,8 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
     let mut tests = Vec::new();
     let mut gtest = Vec::new();
     for word in &args.tests {
-        // In a tree, a word without a slash is a suite, even if the current directory has that suite's binary.
+        // In a checkout, an argument without a slash is a suite name, even if that suite's binary
+        // is in the current directory.
         let is_path = root.is_none() || word.to_string_lossy().contains(std::path::is_separator);
         if is_path && let Some((binary, in_suite)) = in_binary(word) {
             gtest.push(binary);
@@ -95,10 +100,10 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
             let no_root = ResolveError::NoRoot {
                 is_sandboxed: environment.sandbox.is_some(),
             };
-            return Err(NoGoogleTest::among(&tests).map_or(no_root, Into::into));
+            return Err(NotGoogleTest::among(&tests).map_or(no_root, Into::into));
         }
     };
-    // In the sandbox, another user's tree can do no harm.
+    // In the sandbox, another user's checkout can do no harm.
     if args.tree.root.is_none() && environment.sandbox.is_none() {
         check_owners(&root)?;
     }
@@ -118,7 +123,8 @@ fn here() -> Result<PathBuf, ResolveError> {
     std::env::current_dir().map_err(|source| ResolveError::Root(".".into(), source))
 }
 
-/// Returns the project whose `runner.toml` names this checkout of test262, if there is one. Any other root stays.
+/// If `root` is a test262 checkout that an enclosing project's `runner.toml` refers to, returns
+/// that project. Otherwise returns `root`.
 fn project_around(root: PathBuf) -> PathBuf {
     if !is_test262(&root) || root.join(SETTINGS_FILE).exists() {
         return root;
@@ -129,7 +135,8 @@ fn project_around(root: PathBuf) -> PathBuf {
         .unwrap_or(root)
 }
 
-/// Returns the checkout of test262 that a path or a pattern leads into. A word whose first part does not exist is a name.
+/// Returns the test262 checkout that a path or pattern points into. An argument whose first
+/// component does not exist is a test name.
 fn test262_around(word: &OsStr) -> Option<PathBuf> {
     let existing = Path::new(word)
         .ancestors()
@@ -140,7 +147,8 @@ fn test262_around(word: &OsStr) -> Option<PathBuf> {
         .map(Path::to_path_buf)
 }
 
-/// Splits a word such as `./build/unit_tests/Parser.*` into a GoogleTest binary and what selects these tests in its suite.
+/// Splits an argument such as `./build/unit_tests/Parser.*` into a GoogleTest binary and a selector
+/// for its suite.
 fn in_binary(word: &OsStr) -> Option<(PathBuf, OsString)> {
     let binary = Path::new(word).ancestors().find(|path| {
         let file = System::HOST.program(path);
@@ -152,28 +160,29 @@ fn in_binary(word: &OsStr) -> Option<(PathBuf, OsString)> {
     Some((binary.to_owned(), tests.into()))
 }
 
-/// The directories of a root in which suites, builds and their rules are looked for. The owner of the root alone says
-/// little: `/tmp` belongs to root.
-const PLACES: [&str; 7] = [
+/// The top-level directories that are searched for suites, builds and their rules. Checking only
+/// the root's owner is not enough: `/tmp` belongs to root.
+const SEARCHED_DIRS: [&str; 7] = [
     "test", "tests", "out", "out.gn", "tools", "harness", "include",
 ];
-/// The files that make a directory a suite or a build, besides `NAME.status`.
-const MARKS: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.json"];
+/// The files that mark a directory as a suite or a build, besides `NAME.status`.
+const MARKER_FILES: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.json"];
 
 /// Returns the paths that make up the root, its suites and its builds. Most of them do not exist.
 fn key_paths(root: &Path) -> Vec<PathBuf> {
     let mut paths = vec![root.to_owned()];
-    for place in PLACES.map(|name| root.join(name)) {
+    for place in SEARCHED_DIRS.map(|name| root.join(name)) {
         let entries = fs::read_dir(&place).into_iter().flatten().flatten();
         let below = entries.filter(|entry| !entry.file_type().is_ok_and(|kind| kind.is_file()));
-        // The history guards itself, and a run can do without it.
+        // Skip the history directory: it has its own ownership checks, and a run can proceed
+        // without it.
         let below = below.filter(|entry| entry.file_name() != BUILD_HISTORY_DIR);
         for dir in std::iter::once(place).chain(below.map(|entry| entry.path())) {
             let mut status = dir.file_name().unwrap_or_default().to_owned();
             status.push(".status");
             paths.push(dir.clone());
             paths.push(dir.join(status));
-            paths.extend(MARKS.map(|name| dir.join(name)));
+            paths.extend(MARKER_FILES.map(|name| dir.join(name)));
         }
     }
     paths
@@ -182,7 +191,7 @@ fn key_paths(root: &Path) -> Vec<PathBuf> {
 /// Checks the owners of the root, its suites and its builds.
 ///
 /// # Errors
-/// [`ForeignTree`] with the first part that is another user's.
+/// [`ForeignTree`] with the first path that belongs to another user.
 fn check_owners(root: &Path) -> Result<(), ForeignTree> {
     for path in key_paths(root) {
         if let Some(uid) = owner(&path) {
@@ -193,11 +202,11 @@ fn check_owners(root: &Path) -> Result<(), ForeignTree> {
     Ok(())
 }
 
-/// Checks that none of these absolute paths is missing only because it leads out of the sandbox. A run would otherwise
-/// lack a suite without saying so, or use another engine.
+/// Checks that none of these absolute paths is missing merely because it leads outside the sandbox.
+/// Otherwise a run could silently omit a suite or use a different engine.
 ///
 /// # Errors
-/// [`ResolveError::Hidden`], which names the option that adds the path.
+/// [`ResolveError::Hidden`], which suggests the option that exposes the path.
 pub fn check_visible(
     paths: impl IntoIterator<Item = PathBuf>,
     environment: &Environment,

@@ -1,6 +1,7 @@
-//! Resolves a command line, the files of settings and the environment into a [`Request`].
+//! Resolves the command line, the settings files and the environment into a [`Request`].
 //!
-//! Aliases, implications and conflicts of options end here. No later code sees an option.
+//! All aliases, implications and conflicts between options are handled here. Later code never sees
+//! the raw options.
 
 mod checks;
 mod error;
@@ -16,50 +17,51 @@ use std::sync::Arc;
 
 use flotilla_os::PathExt;
 use flotilla_run::Request;
-use flotilla_run::request::{Environment, OwnProgram, SandboxView};
+use flotilla_run::request::{CurrentExe, Environment, SandboxView};
 
 pub use self::checks::names_as_text;
 pub use self::error::ResolveError;
-use self::groups::Given;
+use self::groups::ResolveInputs;
 pub use self::groups::github_step;
 use self::locate::{Located, locate};
 pub use self::mode::{Listing, Mode};
 use super::args::Args;
 use super::config::{self, Sources, UserFile};
 
-/// A command line that is refused.
+/// A rejected command line.
 #[derive(Debug)]
 pub struct Refusal {
     /// The reason.
     pub error: ResolveError,
-    /// What is known of the request. Its reports must say that the run could not start.
+    /// The partially resolved request, whose reports must state that the run could not start.
     pub request: Box<Request>,
 }
 
-/// Returns the request of a command line. `tell` gets each line that the user should read about the settings.
+/// Resolves a command line into a request. `print_note` is called with each note about the
+/// settings.
 ///
 /// # Errors
-/// There is no tree, a layer of settings is invalid, or options contradict each other.
+/// Fails if there is no checkout, a settings layer is invalid, or options conflict.
 pub fn resolve(
     args: &Args,
     mode: &Mode,
     environment: &Environment,
-    tell: &dyn Fn(String),
+    print_note: &dyn Fn(String),
 ) -> Result<Request, Refusal> {
     let located = locate(args, environment)
-        .map_err(|error| unconfigured(error, args, mode, environment, None))?;
+        .map_err(|error| reject_without_settings(error, args, mode, environment, None))?;
     let sources = sources(args, &located, environment);
     let config = config::load(&sources).map_err(|error| {
-        unconfigured(error.into(), args, mode, environment, Some(&located.root))
+        reject_without_settings(error.into(), args, mode, environment, Some(&located.root))
     })?;
-    let given = Given {
+    let given = ResolveInputs {
         args,
         settings: &config.settings,
         located: &located,
         mode,
         environment,
     };
-    let without_options = Given {
+    let without_options = ResolveInputs {
         args: &Args::default(),
         settings: &config.configured,
         mode: &Mode::Once,
@@ -72,7 +74,7 @@ pub fn resolve(
 
     notes::of_settings(&config, &given)
         .into_iter()
-        .for_each(tell);
+        .for_each(print_note);
     if let Err(error) = checks::check(&given, &request) {
         return Err(Refusal {
             error,
@@ -82,18 +84,18 @@ pub fn resolve(
     if *mode != Mode::Inquiry {
         notes::of_options(&given, &request)
             .into_iter()
-            .for_each(tell);
+            .for_each(print_note);
     }
     Ok(request)
 }
 
-/// Prints a line about the settings.
-pub fn tell(text: String) {
+/// Prints a note about the settings.
+pub fn print_note(text: String) {
     notice!("runner: {text}");
 }
 
 fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environment) -> Sources<'a> {
-    // The suites that TESTS name by their paths count as if options had named them.
+    // Suites that TESTS refer to by path are treated as if they had been passed as options.
     let mut options = args.settings.clone();
     let suites = &mut options.suites;
     suites.gtest.extend_from_slice(&located.gtest);
@@ -114,8 +116,9 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
     }
 }
 
-/// Refuses a command line whose files of settings are unknown. `root` is its tree, if that was found.
-fn unconfigured(
+/// Rejects a command line whose settings files could not be loaded. `root` is its checkout, if one
+/// was found.
+fn reject_without_settings(
     error: ResolveError,
     args: &Args,
     mode: &Mode,
@@ -135,9 +138,9 @@ fn unconfigured(
         profile: None,
         ..sources(args, &located, environment)
     };
-    // If a variable is invalid too, the options alone say where the reports go.
+    // If a variable is also invalid, only the options determine where the reports go.
     let settings = config::load(&sources).map_or(sources.options.clone(), |config| config.settings);
-    let mut request = Given {
+    let mut request = ResolveInputs {
         args,
         settings: &settings,
         located: &located,
@@ -145,7 +148,8 @@ fn unconfigured(
         environment,
     }
     .request();
-    // The files might have named another build, so the place of the record is unknown.
+    // Don't record the run: the settings files might have specified another build, so the record's
+    // location is unknown.
     request.outputs.record = false;
     Refusal {
         error,
@@ -156,7 +160,7 @@ fn unconfigured(
 /// The variable in which the outer process of `--sandbox` passes the [`SandboxView`], as JSON.
 pub const SANDBOX_VIEW_VARIABLE: &str = "FLOTILLA_SANDBOX_VIEW";
 
-/// Returns this process as it is now.
+/// Captures this process's current environment.
 pub fn current_environment() -> Environment {
     let mut environment = Environment {
         argv: std::env::args_os().collect(),
@@ -166,7 +170,7 @@ pub fn current_environment() -> Environment {
         variables: std::env::vars_os().collect(),
         cache_directory: xdg_directory("XDG_CACHE_HOME", ".cache"),
         config_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
-        program: OwnProgram::new(flotilla_os::machine::program_path()),
+        program: CurrentExe::new(flotilla_os::machine::program_path()),
         sandbox: None,
     };
     if let Ok(json) = std::env::var(SANDBOX_VIEW_VARIABLE)
@@ -179,7 +183,8 @@ pub fn current_environment() -> Environment {
     environment
 }
 
-/// Returns our directory below the one that `variable` names, else below `in_home` in the user's home.
+/// Returns Flotilla's subdirectory of the directory in `variable`, or else of `in_home` in the
+/// user's home.
 fn xdg_directory(variable: &str, in_home: &str) -> Option<PathBuf> {
     let base = match std::env::var_os(variable).map(PathBuf::from) {
         Some(path) if path.is_absolute() => path,

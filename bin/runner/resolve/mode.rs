@@ -5,43 +5,44 @@ use crate::runner::args::{Args, ListFormat};
 /// What a command does with its request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Mode {
-    /// It runs the tests.
+    /// Run the tests once.
     Once,
-    /// It runs them after each change.
+    /// Rerun the tests after each change.
     Watch,
-    /// It runs them until one fails.
+    /// Repeat the tests until one fails.
     UntilFail,
-    /// It prints them.
+    /// List the tests.
     List(Listing),
-    /// It starts the only one in this debugger.
+    /// Run the single selected test in this debugger.
     Debug(String),
-    /// It compares them with those of the tree's own runner.
+    /// Compare the tests with those of the upstream runner.
     Verify,
-    /// It asks the machines that would run them.
+    /// Query the machines that would run the tests.
     Peers,
-    /// It only says which data the suites lack.
+    /// Only report which data the suites are missing.
     MissingData,
-    /// It is a subcommand that only needs the tree and its settings.
+    /// A subcommand that only needs the checkout and its settings.
     Inquiry,
 }
 
-/// What is printed about tests that do not run.
+/// What to print instead of running the tests.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Listing {
-    /// Their names or commands.
+    /// The tests' names or commands.
     Tests {
         format: ListFormat,
-        /// Whether they come in the order of their starts. An order in the settings is only for runs.
+        /// Whether to list the tests in start order. An order from a settings file only applies to
+        /// runs.
         is_ordered: bool,
     },
-    /// The header of their run.
+    /// The header that a run would print.
     Overview(ListFormat),
-    /// Their sources.
+    /// The tests' sources.
     Sources,
 }
 
 impl Mode {
-    /// Returns the mode that the options of a run ask for.
+    /// Returns the mode that the options select.
     pub fn new(args: &Args) -> Self {
         if args.download_data_only {
             return Self::MissingData;
@@ -69,7 +70,7 @@ impl Mode {
         }
     }
 
-    /// Whether tests get verdicts, so that there are reports.
+    /// Whether this mode produces verdicts, and therefore reports.
     pub fn runs_tests(&self) -> bool {
         matches!(self, Self::Once | Self::Watch | Self::UntilFail)
     }

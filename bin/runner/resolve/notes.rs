@@ -1,14 +1,15 @@
-//! What the user is told about the settings, and about options that do not do what they seem to.
+//! Notes for the user about the settings, and about options that do not have the effect one might
+//! expect.
 
 use flotilla_run::Request;
-use flotilla_run::tree::left_out::how_to_fetch_data;
+use flotilla_run::tree::omitted::how_to_fetch_data;
 use flotilla_suites::SETTINGS_FILE;
 
-use super::groups::Given;
+use super::groups::ResolveInputs;
 use crate::runner::config::RunnerConfig;
 
-/// Returns the lines about the files and the variables.
-pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
+/// Returns the notes about settings files and environment variables.
+pub fn of_settings(config: &RunnerConfig, given: &ResolveInputs<'_>) -> Vec<String> {
     let mut notes = Vec::new();
     let (tree, root) = (&given.args.tree, &given.located.root);
     if tree.root.is_some()
@@ -31,8 +32,8 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
     notes
 }
 
-/// Returns the lines about the options of a run.
-pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
+/// Returns the notes about the run's options.
+pub fn of_options(given: &ResolveInputs<'_>, request: &Request) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
     if args.no_stress {
@@ -46,7 +47,7 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
         && let (index, count @ 2..) = shard.id_and_count()
     {
         notes.push(format!(
-            "only shard {} of {count}, as GTEST_SHARD_INDEX and GTEST_TOTAL_SHARDS say",
+            "only shard {} of {count}, due to GTEST_SHARD_INDEX and GTEST_TOTAL_SHARDS",
             index + 1
         ));
     }
@@ -59,7 +60,7 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
         && args.settings.invocation.test262.warm.is_some()
     {
         notes.push(format!(
-            "--warm has no effect with {option}: each test runs in a process of its own"
+            "--warm has no effect with {option}: each test runs in its own process"
         ));
     }
     if args.download_data || args.download_data_only {
@@ -68,7 +69,7 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
     notes
 }
 
-fn of_executors(given: &Given<'_>, request: &Request) -> Vec<String> {
+fn of_executors(given: &ResolveInputs<'_>, request: &Request) -> Vec<String> {
     let typed = &given.args.executors;
     let machines = &request.machines;
     let mut notes = Vec::new();

@@ -1,4 +1,4 @@
-//! What command lines resolve to.
+//! Tests for the requests that command lines resolve to.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -9,7 +9,7 @@ use flotilla_suites::split_words;
 use tempfile::TempDir;
 
 use super::*;
-use crate::runner::args::joined;
+use crate::runner::args::join_optional_values;
 
 const SETTINGS: &str = "\
 timeout = 30
@@ -21,7 +21,8 @@ junit = 'out/junit.xml'
 no-network = true
 ";
 
-/// Command lines with the names of their snapshots. A word `NAME=VALUE` in capitals is a variable.
+/// Command lines, with the names of their snapshots. An upper-case `NAME=VALUE` argument sets an
+/// environment variable.
 const COMMAND_LINES: [(&str, &str); 35] = [
     (
         "shorthand_in_a_variable",
@@ -120,7 +121,7 @@ impl Tree {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("runner.toml"), SETTINGS).unwrap();
-        // V8's options count only in its checkouts.
+        // V8's options only apply in V8 checkouts.
         fs::create_dir_all(dir.path().join("tools/testrunner")).unwrap();
         Self(dir)
     }
@@ -129,7 +130,7 @@ impl Tree {
         self.0.path().real_path().unwrap().display().to_string()
     }
 
-    /// Resolves words; `None` if clap refuses them.
+    /// Resolves the arguments; `None` if clap rejects them.
     fn try_resolve(&self, words: &[String]) -> Option<Resolved> {
         let mut argv = vec!["runner".into(), "--root".into(), self.root().into()];
         let mut variables = Vec::new();
@@ -141,7 +142,7 @@ impl Tree {
                 _ => argv.push(word.into()),
             }
         }
-        let args = Args::try_parse_from(joined(argv)).ok()?;
+        let args = Args::try_parse_from(join_optional_values(argv)).ok()?;
         let environment = Environment {
             variables: variables.into(),
             cache_directory: Some("/cache".into()),
@@ -251,7 +252,7 @@ fn command_lines_with_their_requests() {
 fn the_command_for_a_rerun_resolves_to_the_same_tests() {
     let tree = Tree::new();
     for (name, line) in COMMAND_LINES {
-        // A rerun takes no warm verdicts, and a refused command prints none.
+        // A rerun does not use warm verdicts, and a rejected command prints no rerun command.
         if name == "warm" || name.starts_with("refused") {
             continue;
         }
@@ -274,8 +275,8 @@ fn the_command_for_a_rerun_resolves_to_the_same_tests() {
 #[test]
 fn every_option_changes_the_request() {
     const VALUES: [&str; 6] = ["7", "2/9", "0,4", "grpc://a", "127.0.0.1:1", "/a"];
-    // The first three end the program, the next acts before any request exists, the next only prints, and the last
-    // needs a checkout of Node.js.
+    // The first three exit the program, the next takes effect before any request exists, the next
+    // only prints, and the last needs a Node.js checkout.
     const OTHERS: [&str; 6] = [
         "help",
         "help-all",

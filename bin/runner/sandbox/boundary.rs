@@ -23,8 +23,8 @@ use super::paths::{Location, Resolver};
 use crate::runner::config;
 use crate::runner::resolve::SANDBOX_VIEW_VARIABLE;
 
-/// The options that name a file or a directory to read. One that is missing here fails safely: its path does not exist
-/// inside.
+/// The options that specify a file or directory to read. Omitting one from this list fails safe:
+/// its path does not exist inside the sandbox.
 const INPUTS: [&str; 11] = [
     "inputs",
     "outdir",
@@ -38,7 +38,7 @@ const INPUTS: [&str; 11] = [
     "shell",
     "program",
 ];
-/// The options whose value may be a file to read, or else a name such as that of a run or a revision.
+/// The options whose value is either a file to read or a name, such as a run or a revision.
 const INPUT_FILES: [&str; 10] = [
     "host",
     "test-list",
@@ -51,7 +51,7 @@ const INPUT_FILES: [&str; 10] = [
     "against",
     "log",
 ];
-/// The options that name a file to write.
+/// The options that specify a file to write.
 const REPORTS: [&str; 13] = [
     "json-report",
     "junit",
@@ -67,10 +67,12 @@ const REPORTS: [&str; 13] = [
     "log-system-memory",
     "file",
 ];
-/// The options that name a place for new files. The sandbox would need a whole directory, so that must be the checkout.
+/// The options that specify a location for new files. The sandbox would have to expose a whole
+/// directory, so it must be inside the checkout.
 const OUTPUT_PLACES: [&str; 4] = ["keep-compiled", "temp-dir", "sancov-dir", "output"];
 
-/// The environment variables that `runner` needs, besides its settings and those that [affect output](affects_output).
+/// The environment variables that `runner` needs, besides its settings and those that [affect
+/// output](affects_output).
 const VARIABLES: [&str; 17] = [
     "PATH",
     "HOME",
@@ -91,10 +93,11 @@ const VARIABLES: [&str; 17] = [
     "RUST_BACKTRACE",
 ];
 
-/// Runs this command line again inside the sandbox, and returns its exit code. `options` are those of the command line.
+/// Re-executes this command line inside the sandbox and returns its exit code. `options` are the
+/// command-line options.
 ///
 /// # Errors
-/// A path cannot be shown safely, or the machine does not allow the sandbox.
+/// Fails if a path cannot be exposed safely or the machine does not support the sandbox.
 pub fn enter(mut options: UserOptions, environment: &Environment) -> Result<u8, SandboxError> {
     let mut boundary = Boundary::around_checkout(&options, environment)?;
     let is_root = rustix::process::geteuid().is_root();
@@ -119,25 +122,25 @@ pub fn enter(mut options: UserOptions, environment: &Environment) -> Result<u8, 
     })
 }
 
-/// The contents of a sandbox, while they are collected.
+/// A builder that collects the contents of the sandbox.
 struct Boundary<'a> {
     environment: &'a Environment,
     /// The current directory, without symlinks.
     here: &'a Path,
-    /// The user inside, if this process is root.
+    /// The user to run as inside the sandbox, if this process is root.
     user: Option<u32>,
     resolver: Resolver,
     view: SandboxView,
     /// The directory with this machine's key for `peerd`.
     key_dir: Option<PathBuf>,
-    /// The descriptors that options name, as `/dev/fd/N`.
+    /// The file descriptors that options refer to as `/dev/fd/N`.
     descriptors: Vec<RawFd>,
-    /// The reports that did not exist before.
+    /// The report files that this process created.
     created: Vec<PathBuf>,
 }
 
 impl<'a> Boundary<'a> {
-    /// Begins with the checkout: `--root`, or else the current directory.
+    /// Starts with just the checkout: `--root`, or else the current directory.
     fn around_checkout(
         options: &UserOptions,
         environment: &'a Environment,
@@ -194,7 +197,8 @@ impl<'a> Boundary<'a> {
         Ok(())
     }
 
-    /// Reads the user's `runner.toml`. It is passed on as text, because the file may contain credentials.
+    /// Reads the user's `runner.toml`. The file may contain credentials, so it is not mounted: its
+    /// text is passed in without the tables that hold them.
     fn add_user_config(&mut self, options: &mut UserOptions) -> Result<(), SandboxError> {
         if options.value("no-config").is_some() {
             return Ok(());
@@ -217,7 +221,8 @@ impl<'a> Boundary<'a> {
     fn add_program(&mut self) -> Result<PathBuf, SandboxError> {
         let program = flotilla_os::machine::program_path().and_then(|path| path.real_path());
         let program = program.map_err(|error| PathProblem::Io(error).at("runner".as_ref()))?;
-        // The next command would run the replacement before any sandbox exists.
+        // A test could replace a `runner` inside the checkout, and the next command would run the
+        // replacement outside any sandbox.
         if program.starts_with(self.view.checkout()) {
             return Err(PathProblem::InCheckout("install runner elsewhere").at(&program));
         }
@@ -225,7 +230,7 @@ impl<'a> Boundary<'a> {
         Ok(program)
     }
 
-    /// Adds the private cache of this checkout, or else an empty one that is gone afterwards.
+    /// Adds this checkout's private cache, or else an empty temporary one.
     fn add_cache(&mut self) {
         self.view.cache = SPARE_CACHE_DIR.into();
         let Some(base) = &self.environment.cache_directory else {
@@ -238,7 +243,7 @@ impl<'a> Boundary<'a> {
         let path = base.join(format!("sandbox/{name:.40}-{:016x}", hash.finish()));
         let created = match self.resolver.locate(&path) {
             Ok(Location::Outside(real)) => create_cache(real, self.user).map_err(PathProblem::Io),
-            // CI systems keep the cache in the checkout, so this is no surprise.
+            // CI systems often keep the cache in the checkout, so don't warn.
             Ok(Location::Checkout | Location::Kernel) => return,
             Err(problem) => Err(problem),
         };
@@ -248,7 +253,8 @@ impl<'a> Boundary<'a> {
         }
     }
 
-    /// Adds what the options name for reading, and prints what of that is outside the checkout and the system.
+    /// Adds the input paths from the options, and prints those outside the checkout and the system
+    /// directories.
     fn add_inputs(&mut self, options: &UserOptions) -> Result<(), SandboxError> {
         let mut added = Vec::new();
         for key in INPUTS.into_iter().chain(INPUT_FILES) {
@@ -271,7 +277,8 @@ impl<'a> Boundary<'a> {
         added.retain(|path| path.exists());
         added.dedup();
         if options.value("watch").is_some() {
-            // A file that is mounted by itself keeps its old content inside when it is replaced outside.
+            // An individually mounted file keeps its old content inside the sandbox when it is
+            // replaced outside, so `--watch` would miss the change.
             let has_directory =
                 |file: &Path| added.iter().any(|dir| file.starts_with(dir) && dir != file);
             if let Some(file) = added
@@ -291,20 +298,22 @@ impl<'a> Boundary<'a> {
         Ok(())
     }
 
-    /// Returns what must be mounted so that a path can be read; `None` if the sandbox has it anyway.
+    /// Returns what must be mounted to make a path readable; `None` if it is already visible.
     fn find_input(&mut self, path: &Path) -> Result<Option<PathBuf>, PathProblem> {
         match self.locate(path) {
             Ok(Location::Outside(real)) if !is_system_path(&real) => {
                 self.check_not_private(&real)?;
                 Ok(Some(real))
             }
-            // Such a symlink exists inside as well, where it can only lead to what is visible.
+            // Such a symlink also exists inside the sandbox, where it can only lead to visible
+            // files.
             Err(PathProblem::Symlink { link, .. }) if is_system_path(&link) => Ok(None),
             located => located.map(|_| None),
         }
     }
 
-    /// Adds the reports outside the checkout, and creates them, since only an existing file can be mounted.
+    /// Adds the reports outside the checkout, and creates them, since only an existing file can be
+    /// mounted.
     fn add_outputs(&mut self, options: &UserOptions) -> Result<(), SandboxError> {
         for key in OUTPUT_PLACES {
             for path in options.all(key).filter_map(|option| self.absolute(option)) {
@@ -345,13 +354,15 @@ impl<'a> Boundary<'a> {
         Ok(())
     }
 
-    /// Returns where a path leads. If it names an open pipe, as `<(command)` does, that is passed in.
+    /// Returns where a path leads. If it refers to an open pipe, as `<(command)` does, the
+    /// descriptor is passed in.
     fn locate(&mut self, path: &Path) -> Result<Location, PathProblem> {
         if let Some(descriptor) = descriptor_of(path)
             && is_pipe(path.metadata()?.file_type())
         {
             self.descriptors.push(descriptor);
-            // To open a pipe again takes the rights to it, which root's guest lacks. A named one is left as it is.
+            // The guest user needs permission to reopen the pipe, so make that user its owner.
+            // Named pipes are left unchanged.
             let link = PathBuf::from(format!("/proc/self/fd/{descriptor}"));
             if self.user.is_some() && link.read_link()?.is_relative() {
                 std::os::unix::fs::chown(link, self.user, None)?;
@@ -360,7 +371,8 @@ impl<'a> Boundary<'a> {
         self.resolver.locate(path)
     }
 
-    /// Returns the absolute path that an option names, by the rules of `runner`; `None` if its value is not a path.
+    /// Resolves an option's value to an absolute path, as `runner` would; `None` if the value is
+    /// not a path.
     fn absolute(&self, option: &UserOption) -> Option<PathBuf> {
         let path = expanded(option.value.as_ref())?;
         let is_engine = matches!(option.key.as_str(), "shell" | "program");
@@ -384,7 +396,7 @@ impl<'a> Boundary<'a> {
         Some(start.join(path))
     }
 
-    /// Returns the command that runs `program` inside.
+    /// Returns the command that runs `program` inside the sandbox.
     fn command(
         &self,
         program: PathBuf,
@@ -394,8 +406,8 @@ impl<'a> Boundary<'a> {
         for (link, target) in &self.resolver.followed {
             view.links.push((link.into(), target.into()));
         }
-        // A variable such as LD_LIBRARY_PATH could make `runner` load a file that a test has written. So those that are
-        // only meant for tests travel in the view.
+        // A variable such as LD_LIBRARY_PATH could make `runner` load a file that a test wrote, so
+        // variables that are only meant for tests are passed in the view instead.
         let mut env = vec![("TMPDIR".into(), TEMP_DIR.into())];
         for variable in self.environment.variables.iter() {
             let name = variable.0.to_string_lossy();
@@ -430,7 +442,7 @@ impl<'a> Boundary<'a> {
         if view.cache != SPARE_CACHE_DIR {
             confinement.write.push(view.cache.clone());
         }
-        // These are not part of the installed system, even if they are below /opt.
+        // Hide these private directories even if they are below a system directory such as /opt.
         let private = [
             &self.resolver.home,
             &self.key_dir,
@@ -443,7 +455,7 @@ impl<'a> Boundary<'a> {
 }
 
 impl Drop for Boundary<'_> {
-    /// Removes the reports that were created for nothing.
+    /// Removes the report files that were created but never written.
     fn drop(&mut self) {
         for path in &self.created {
             if path.metadata().is_ok_and(|file| file.len() == 0) {
@@ -461,7 +473,7 @@ fn find_checkout(named: &Path, resolver: &mut Resolver) -> Result<PathBuf, PathP
     if !checkout.metadata()?.is_dir() {
         return Err(io::Error::from(io::ErrorKind::NotADirectory).into());
     }
-    // `/opt` is one, but `/opt/project` is not.
+    // `/opt` is a system directory, but `/opt/project` is not.
     let is_system = checkout
         .parent()
         .is_none_or(|parent| is_installed(&checkout) && !is_installed(parent));
@@ -479,7 +491,8 @@ fn find_checkout(named: &Path, resolver: &mut Resolver) -> Result<PathBuf, PathP
     Ok(checkout)
 }
 
-/// Creates the cache, for `user` if that is given. Only the real user can pass through the directory above it.
+/// Creates the cache, owned by `user` if given. Only the real user can traverse its parent
+/// directory.
 fn create_cache(dir: PathBuf, user: Option<u32>) -> io::Result<PathBuf> {
     create_private_dirs(&dir)?;
     check_not_planted(dir.parent().unwrap_or(&dir))?;
@@ -501,7 +514,8 @@ fn descriptor_of(path: &Path) -> Option<RawFd> {
     path.file_name()?.to_str()?.parse().ok()
 }
 
-/// Whether `runner` itself gets an environment variable. The settings of other machines may contain credentials.
+/// Whether an environment variable is passed to `runner` itself. Settings for other machines are
+/// withheld, since they may contain credentials.
 fn is_for_runner(name: &str) -> bool {
     match name.strip_prefix("FLOTILLA_RUNNER__") {
         Some(key) => !key.starts_with("LAUNCH") && !key.starts_with("REMOTE"),

@@ -1,4 +1,4 @@
-//! Why a command does not start in the sandbox.
+//! Errors from starting a command in the sandbox.
 
 #![cfg_attr(
     not(target_os = "linux"),
@@ -13,7 +13,7 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 
 use crate::options::ConfigError;
 
-/// Why a command does not start in the sandbox.
+/// Why a command cannot start in the sandbox.
 #[derive(Debug, thiserror::Error)]
 pub enum SandboxError {
     #[cfg(not(target_os = "linux"))]
@@ -44,18 +44,18 @@ pub enum SandboxError {
 #[derive(Debug, thiserror::Error)]
 pub enum PathProblem {
     #[error(
-        "{} is a symlink, and an untrusted checkout could have placed it there\nhelp: if you expect it to lead to {}, name that path instead",
+        "{} is a symlink, and an untrusted checkout could have placed it there\nhelp: if you expect it to lead to {}, pass that path instead",
         shown(link),
         shown(target)
     )]
     Symlink { link: PathBuf, target: PathBuf },
     #[error(
-        "it would show {what} ({}) to the tests\nhelp: name a directory that does not contain it",
+        "it would expose {what} ({}) to the tests\nhelp: specify a directory that does not contain it",
         shown(path)
     )]
     Exposes { what: &'static str, path: PathBuf },
     #[error(
-        "it is a directory of the system\nhelp: run this in the checkout, or name the checkout with --root"
+        "it is a system directory\nhelp: run this in the checkout, or pass the checkout to --root"
     )]
     System,
     #[error("it is inside the checkout, where tests can replace it\nhelp: {0}")]
@@ -93,7 +93,7 @@ impl PathProblem {
 }
 
 impl SandboxError {
-    /// Tells errors that the user can fix on the command line from those of the machine.
+    /// The exit code, which distinguishes usage errors from problems with the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::NoGuestUser | Self::Setup { .. } => ExitCode::Broken,
@@ -115,7 +115,7 @@ help: --sandbox needs unprivileged user namespaces, and Landlock (Linux 5.13)
     help
 }
 
-/// Returns a path that a checkout may have chosen, in a form that is safe to print.
+/// Formats a path that an untrusted checkout may control so that it is safe to print.
 pub fn shown(path: &Path) -> String {
     untrusted_text(path.as_os_str().as_encoded_bytes(), LONG)
 }

@@ -1,8 +1,9 @@
 //! Finds the files through which a write to the checkout would have an effect outside it.
 //!
-//! Mounts restrict paths, not files. A hard link is a second path to the same file, so a test that writes to one in the
-//! checkout also changes the file outside. Tests cannot create such a link, because the kernel does not link across
-//! mounts. So it is enough to check the files that exist before a run.
+//! Mounts restrict paths, not files. A hard link is a second path to the same file, so a test that
+//! writes to one in the checkout also changes the file outside. Tests cannot create such a link,
+//! because the kernel does not link across mounts. So it is enough to check the files that exist
+//! before a run.
 
 use std::collections::HashMap;
 use std::fs::Metadata;
@@ -20,15 +21,16 @@ use super::error::{PathProblem, SandboxError};
 #[derive(Default)]
 struct Entries {
     directories: Vec<PathBuf>,
-    /// The files that have more than one link.
+    /// The files with more than one link.
     linked: Vec<(PathBuf, Metadata)>,
 }
 
-/// Checks that every writable file of the checkout has all of its links there, and that none is a setuid or setgid
-/// program, which would keep its privileges if a test rewrote it. This takes one `stat` for each file.
+/// Checks that all hard links to each writable file are inside the checkout, and that no file is a
+/// setuid or setgid program, which would keep its privileges if a test rewrote it. Costs one `stat`
+/// per file.
 ///
 /// # Errors
-/// The first such file, or a directory that cannot be read.
+/// Fails at the first file that breaks these rules, or at a directory that cannot be read.
 pub fn check(checkout: &Path) -> Result<(), SandboxError> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let mut linked = Vec::new();
@@ -85,7 +87,8 @@ fn unless_removed<T>(result: io::Result<T>, dir: &Path) -> Result<Option<T>, San
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        // A test could make the directory readable again.
+        // Skipping an unreadable directory would be unsafe, since a test could make it readable
+        // again.
         Err(error) => Err(PathProblem::Unchecked(error).at(dir)),
     }
 }

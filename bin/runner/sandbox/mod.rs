@@ -1,8 +1,10 @@
-//! `--sandbox`: the outer process, which starts `runner` again inside a boundary. See docs/design/security.md.
+//! `--sandbox`: the outer process, which re-executes `runner` inside the sandbox. See
+//! docs/design/security.md.
 //!
-//! This code runs with all of the user's privileges, in a checkout that may be hostile. So it reads only the command line,
-//! the environment and the user's own `runner.toml`. It must never open a file in the checkout or follow a symlink there.
-//! Only [`check_checkout`] looks at the checkout, and it does so from inside.
+//! This code runs with all of the user's privileges, in a checkout that may be hostile. So it reads
+//! only the command line, the environment and the user's own `runner.toml`. It must never open a
+//! file in the checkout or follow a symlink there. Only [`check_checkout`] looks at the checkout,
+//! and it does so from inside.
 
 #[cfg(target_os = "linux")]
 mod boundary;
@@ -22,16 +24,16 @@ use self::boundary::enter;
 use self::error::SandboxError;
 use self::options::UserOptions;
 
-/// The subcommands that open neither a tree nor its history.
+/// The subcommands that open neither a checkout nor its history.
 const WITHOUT_TREE: [&str; 5] = ["worker", "completions", "man", "host list", "host show"];
 
-/// The subcommands that cannot work inside, with the reasons.
+/// The subcommands that cannot work in the sandbox, each with the reason.
 const REJECTED_SUBCOMMANDS: [(&str, &str); 2] = [
     ("bisect", "it builds each commit outside any sandbox"),
     ("peers", ONLY_LOCAL),
 ];
 
-/// The options that cannot work inside, each with the reason.
+/// The options that cannot work in the sandbox, each with the reason.
 const REJECTED_OPTIONS: [(&str, &str); 10] = [
     ("network", ONLY_LOCAL),
     ("peer", ONLY_LOCAL),
@@ -47,8 +49,9 @@ const REJECTED_OPTIONS: [(&str, &str); 10] = [
 
 const ONLY_LOCAL: &str = "the sandbox has no network, and runs all tests on this machine";
 
-/// Runs the command inside the sandbox if the user has asked for that, and returns its exit code. Returns `None` if the
-/// caller should run it, which includes the case that this process is inside already and the checkout is safe to use.
+/// Runs the command inside the sandbox if requested, and returns its exit code. Returns `None` if
+/// the caller should run the command, including when this process is already inside the sandbox and
+/// the checkout is safe to use.
 pub fn run_if_requested(name: &str, matches: &ArgMatches, environment: &Environment) -> Option<u8> {
     let full_name = match matches.subcommand_name() {
         Some(inner) => format!("{name} {inner}"),
@@ -75,7 +78,8 @@ fn report(error: SandboxError) -> u8 {
     error.exit_code().into()
 }
 
-/// Inside the sandbox, checks that writing to the checkout affects nothing else. Call it before anything is written or run.
+/// Inside the sandbox, checks that writing to the checkout affects nothing else. Call it before
+/// anything is written or run.
 ///
 /// # Errors
 /// The checkout contains a hard link to a file outside, or a setuid program.
@@ -88,7 +92,7 @@ pub fn check_checkout(environment: &Environment) -> Result<(), SandboxError> {
     Ok(())
 }
 
-/// Reminds the user of the boundary after the subcommand `name` has ended inside.
+/// Prints a reminder about the sandbox after the subcommand `name` has finished inside it.
 pub fn explain_exit(name: &str, code: ExitCode, environment: &Environment) {
     if environment.sandbox.is_none() {
         return;

@@ -1,6 +1,8 @@
-//! The user's own options, from the command line, the environment and their `runner.toml`, as plain values.
+//! The user's own options, from the command line, the environment and their `runner.toml`, as plain
+//! values.
 //!
-//! The outer process needs only a few of them, but from every subcommand. So it looks them up by key.
+//! The outer process needs only a few of them, but for every subcommand, so it looks them up by
+//! key.
 
 #![cfg_attr(
     not(target_os = "linux"),
@@ -32,12 +34,13 @@ pub struct UserOption {
     /// The name of the option in `runner.toml`, or of its field.
     pub key: String,
     pub value: OsString,
-    /// Whether it comes from `runner.toml`, where relative paths start at the root.
+    /// Whether the value comes from `runner.toml`, where paths are relative to the root.
     pub is_from_file: bool,
 }
 
 impl UserOptions {
-    /// Returns the options on the command line of the subcommand `full_name`, such as `runs export`.
+    /// Returns the options on the command line of the subcommand `full_name`, such as
+    /// `runs export`.
     pub fn typed(full_name: &str, matches: &ArgMatches) -> Self {
         let mut options = Self::default();
         options.add_matches(matches);
@@ -97,7 +100,7 @@ impl UserOptions {
         self.add_layer(&file.settings, true);
     }
 
-    /// Adds a layer with less precedence than all before it.
+    /// Adds a layer with lower precedence than all previous ones.
     fn add_layer(&mut self, layer: &Table, is_from_file: bool) {
         for declared in all(Settings::OPTIONS) {
             let key = declared.key();
@@ -122,24 +125,27 @@ impl UserOptions {
         }
     }
 
-    /// Whether the command is to run in the sandbox. `self` has only the command line.
+    /// Whether the command should run in the sandbox. `self` contains only the command-line
+    /// options.
     pub fn asks_for_sandbox(&self, environment: &Environment) -> bool {
         let mut options = self.clone();
-        // An invalid variable must not turn the sandbox off. It is reported later, with or without the sandbox.
+        // An invalid variable must not turn the sandbox off. It is reported later, with or without
+        // the sandbox.
         let mut variables = environment.variables.to_vec();
         variables.retain(|(name, _)| name == "FLOTILLA_RUNNER__SANDBOX");
         match config::variable_settings(&variables) {
             Ok(layer) => options.add_layer(&layer, false),
             Err(_) => return true,
         }
-        // The file counts even with --no-config, which people pass to ignore that of a stranger.
+        // The user's file applies even with --no-config, which people pass to ignore an untrusted
+        // project's file.
         if options.value("sandbox").is_none()
             && let Some(path) = Self::file(environment)
         {
             match config::read_user_file(path.clone()) {
                 Ok(Some(file)) => options.add_file(&file, environment),
                 Ok(None) => {}
-                // Nor must a mistake elsewhere in the file.
+                // An error elsewhere in the file must not turn the sandbox off either.
                 Err(_) => {
                     let text = flotilla_os::ReadRoot::default().text(path);
                     return text.is_some_and(|text| text.contains("sandbox"));

@@ -1,7 +1,8 @@
-//! Finds out where the paths that the user has named lead, without following a symlink that a checkout could control.
+//! Resolves user-specified paths without following any symlink that a checkout could control.
 //!
-//! The root may be only a part of an untrusted repository, so the symlinks around it cannot be trusted either. Only those
-//! that lie directly in the user's home, or in a directory above that, are followed: no checkout can contain these.
+//! The root may be only part of an untrusted repository, so the symlinks around it cannot be
+//! trusted either. Only symlinks directly in the user's home or in one of its ancestors are
+//! followed, since no checkout can contain those.
 
 use std::ffi::OsString;
 use std::io;
@@ -15,9 +16,9 @@ const MAX_LINKS: usize = 40;
 /// Where a path leads.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Location {
-    /// Into the checkout. What is there is for the sandbox to find out.
+    /// Into the checkout. The rest of the path is resolved inside the sandbox.
     Checkout,
-    /// Into `/dev` or `/proc`, of which the sandbox has its own.
+    /// Into `/dev` or `/proc`, which the sandbox mounts separately.
     Kernel,
     /// To this path, which has no symlinks and need not exist.
     Outside(PathBuf),
@@ -38,13 +39,14 @@ impl Resolver {
     /// Returns where an absolute path leads.
     ///
     /// # Errors
-    /// It passes through a symlink that is not to be followed, or through too many.
+    /// Fails if the path passes through an untrusted symlink, or through too many symlinks.
     pub fn locate(&mut self, path: &Path) -> Result<Location, PathProblem> {
         let home = self.home.clone().unwrap_or_else(|| "/".into());
         self.walk(path, |dir| home.starts_with(dir))
     }
 
-    /// Whether an absolute path passes through the checkout, if all symlinks outside it are followed.
+    /// Whether an absolute path passes through the checkout, if all symlinks outside it are
+    /// followed.
     pub fn passes_through_checkout(&self, path: &Path) -> bool {
         let mut resolver = Self {
             checkout: self.checkout.clone(),
@@ -53,7 +55,8 @@ impl Resolver {
         matches!(resolver.walk(path, |_| true), Ok(Location::Checkout))
     }
 
-    /// Goes through a path name by name, as the kernel does. `is_trusted` gets the directory of each symlink.
+    /// Resolves a path one component at a time, like the kernel. `is_trusted` is called with the
+    /// directory of each symlink.
     fn walk(
         &mut self,
         path: &Path,
@@ -119,7 +122,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns a home with the checkout `repository/checkout`, and with a symlink to `private` in each of the three.
+    /// Returns a home with the checkout `repository/checkout`, and with a symlink to `private` in
+    /// each of the three.
     fn home() -> (tempfile::TempDir, Resolver) {
         let dir = tempfile::tempdir().unwrap();
         let home = dir.path().real_path().unwrap();

@@ -1,4 +1,4 @@
-//! The command line of the shell, read as d8 does.
+//! Parses the shell's command line the way d8 does.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -11,8 +11,8 @@ Usage: runner shell [FLAGS] FILES... [-- ARGUMENTS...]
 
 Files run in order in one realm: *.mjs as modules, all others as sloppy scripts.
 
-  -e CODE                        Run CODE; its position among the files counts
-  --module FILE                  Run FILE as a module, whatever its name
+  -e CODE                        Run CODE at this position among the files
+  --module FILE                  Run FILE as a module, regardless of its name
   --throws                       Exit with 0 only after an uncaught exception
   --ignore-unhandled-promises    Ignore unhandled promise rejections
   --use-strict                   Run scripts in strict mode
@@ -38,7 +38,7 @@ Exit codes:
 /// One piece of code to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// The text after `-e`.
+    /// The argument of `-e`.
     Code(String),
     /// A classic script.
     Script(PathBuf),
@@ -49,9 +49,10 @@ pub enum Source {
 /// What to run, and how.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// The sources in groups, each of which gets its own realm (`--isolate` begins one). Never empty.
+    /// The sources, in groups that each run in a separate realm. `--isolate` starts a new group.
+    /// Never empty.
     pub groups: Vec<Vec<Source>>,
-    /// The words after `--`.
+    /// The arguments after `--`.
     pub arguments: Vec<String>,
     /// Whether to leave the global `arguments` undefined.
     pub no_arguments: bool,
@@ -63,11 +64,11 @@ pub struct Options {
     pub test262: bool,
     /// Whether scripts always run in strict mode.
     pub use_strict: bool,
-    /// The name of the function that collects garbage, if one is exposed.
+    /// The name under which to expose the garbage collection function, if any.
     pub gc: Option<String>,
 }
 
-/// The action that the command line asks for.
+/// The action requested on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ShellCommand {
     /// Run files.
@@ -76,10 +77,10 @@ pub enum ShellCommand {
     Help,
 }
 
-/// Why the command line is invalid; the text follows "cannot run: ".
+/// An invalid command line. The message is printed after "cannot run: ".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArgsError {
-    /// The last word is an option that needs a value.
+    /// The last argument is an option that requires a value.
     #[error("{0} needs a value")]
     MissingValue(&'static str),
     /// There is no file to run.
@@ -87,7 +88,7 @@ pub enum ArgsError {
     NoFiles,
 }
 
-/// Reads the words after `shell`.
+/// Parses the arguments after `shell`.
 pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<ShellCommand, ArgsError> {
     let mut words = words.into_iter().peekable();
     let mut options = Options {
@@ -122,7 +123,7 @@ pub fn parse(words: impl IntoIterator<Item = OsString>) -> Result<ShellCommand, 
             "-h" | "--help" => return Ok(ShellCommand::Help),
             flag if flag.len() > 1 && flag.starts_with('-') => {
                 set_flag(&mut options, flag);
-                // V8 takes an integer flag's value from the next word if there is no '='.
+                // Without '=', V8 takes an integer flag's value from the next argument.
                 words.next_if(|next| !flag.contains('=') && is_value(next));
                 continue;
             }
@@ -159,7 +160,8 @@ fn set_flag(options: &mut Options, flag: &str) {
     }
 }
 
-/// Whether a word after an unknown flag is that flag's value: a number that is not the name of a file.
+/// Whether the argument after an unknown flag is that flag's value: a number that is not also a
+/// file name.
 fn is_value(word: &OsString) -> bool {
     let text = word.to_string_lossy();
     text.strip_prefix('-')

@@ -16,27 +16,28 @@ use crate::args::{self, Options, ShellCommand, Source};
 use crate::host::{self, Host, Output, Phase, UNNAMED};
 use crate::{exception, globals};
 
-/// The stack limit of scripts in bytes; using more is a RangeError. d8 allows one MiB, but QuickJS's frames are larger:
-/// this allows about 8000 nested calls.
+/// The stack limit for scripts, in bytes. Exceeding it throws a RangeError. d8 allows 1 MiB, but
+/// QuickJS's frames are larger; this allows about 8000 nested calls.
 const STACK_LIMIT_BYTES: usize = 5 << 20;
 
-/// The memory limit of scripts in bytes; using more is an exception. V8's limit is about the same.
+/// The memory limit for scripts, in bytes. Exceeding it throws an exception. V8's limit is about
+/// the same.
 const MEMORY_LIMIT_BYTES: usize = 2 << 30;
 
-/// The size of the heap at which a fork first collects garbage.
+/// The heap size that triggers the first garbage collection in a forked child.
 const FIRST_COLLECTION_BYTES: usize = 2 << 20;
 
-/// Why running ended early.
+/// Why execution stopped early. The error has already been reported.
 enum Stop {
-    /// An exception was not caught; it has been reported.
+    /// A script threw an uncaught exception.
     Threw,
-    /// A file of the command line cannot be read, or a realm cannot be created; it has been reported.
-    Unreadable,
+    /// A file on the command line cannot be read, or a realm cannot be created.
+    SetupFailed,
 }
 
 /// Runs a command line. Returns the exit code.
-pub fn run(words: &[OsString]) -> u8 {
-    let options = match args::parse(words.iter().cloned()) {
+pub fn run(arguments: &[OsString]) -> u8 {
+    let options = match args::parse(arguments.iter().cloned()) {
         Ok(ShellCommand::Run(options)) => options,
         Ok(ShellCommand::Help) => {
             // An error is ignored: printing help to a closed stdout is not a failure.
@@ -44,7 +45,7 @@ pub fn run(words: &[OsString]) -> u8 {
             return 0;
         }
         Err(error) => {
-            complain(&format!("runner shell: cannot run: {error}"));
+            print_error(&format!("runner shell: cannot run: {error}"));
             return 2;
         }
     };
@@ -52,9 +53,9 @@ pub fn run(words: &[OsString]) -> u8 {
     run_groups(None, &options.groups, &options, &Rc::default())
 }
 
-/// The stack that scripts may use, in bytes: at most five eighths of `ulimit -s`, because arguments and environment may
-/// take up to a quarter, and the engine's own functions need room too. (A thread with a larger stack would cost half a
-/// millisecond at each start.)
+/// Returns the stack size available to scripts, in bytes. It is capped at five eighths of `ulimit
+/// -s`, because arguments and environment may take up to a quarter, and the engine needs room too.
+/// (Spawning a thread with a larger stack would add half a millisecond to every start.)
 fn stack_limit() -> usize {
     let limit = max_stack_size().and_then(|bytes| usize::try_from(bytes).ok());
     limit.map_or(STACK_LIMIT_BYTES, |bytes| {
@@ -62,7 +63,7 @@ fn stack_limit() -> usize {
     })
 }
 
-/// Runs each group in its own realm; the first one in `first`, if there is one.
+/// Runs each group in a separate realm. The first group uses `first`, if given.
 fn run_groups(
     mut first: Option<&Realm>,
     groups: &[Vec<Source>],
@@ -71,19 +72,22 @@ fn run_groups(
 ) -> u8 {
     let mut threw = false;
     for group in groups {
-        let anew =
+        let run_in_new_realm =
             || Realm::new(Rc::clone(options), Rc::clone(output)).map(|realm| realm.run(group));
-        let stop = match first.take().map_or_else(anew, |realm| Ok(realm.run(group))) {
+        let stop = match first
+            .take()
+            .map_or_else(run_in_new_realm, |realm| Ok(realm.run(group)))
+        {
             Ok(stop) => stop,
             Err(error) => {
-                complain(&format!("runner shell: cannot start the engine: {error}"));
-                Err(Stop::Unreadable)
+                print_error(&format!("runner shell: cannot start the engine: {error}"));
+                Err(Stop::SetupFailed)
             }
         };
         match stop {
             Ok(()) => {}
             Err(Stop::Threw) => threw = true,
-            Err(Stop::Unreadable) => {
+            Err(Stop::SetupFailed) => {
                 output.flush();
                 return 1;
             }
@@ -93,10 +97,10 @@ fn run_groups(
     u8::from(threw != options.throws)
 }
 
-/// A global object with the shell's functions, and the tasks that wait to run in it.
+/// A global object with the shell's functions, and its queue of pending tasks.
 pub struct Realm {
     host: Rc<Host>,
-    // Never dropped: the process ends soon anyway, and freeing a heap takes time.
+    // Never dropped: the process is about to exit anyway, and freeing the heap takes time.
     context: ManuallyDrop<Context>,
     runtime: ManuallyDrop<Runtime>,
 }
@@ -118,7 +122,7 @@ impl Realm {
         let watched = Rc::clone(&host);
         runtime.set_interrupt_handler(Some(Box::new(move || {
             watched.output.flush_if_late();
-            watched.must_give_up()
+            watched.should_abort_preload()
         })));
         let context = ManuallyDrop::new(Context::full(&runtime)?);
         context.with(|ctx| {
@@ -132,27 +136,30 @@ impl Realm {
         })
     }
 
-    /// Makes a realm for forks, and runs a harness in it: its path and text. Returns `None` if that fails, takes long,
-    /// reaches outside, or needs more realms.
+    /// Creates a realm for the fork server and preloads `harness` (a path and its source) into it.
+    /// Returns `None` if the harness fails, takes too long, has side effects outside the realm, or
+    /// needs additional realms.
     pub fn prepared(options: Options, harness: Option<(PathBuf, String)>) -> Option<Self> {
         let realm = Self::new(Rc::new(options), Rc::new(Output::held())).ok()?;
         if let Some((path, source)) = harness {
-            // All forks would draw the same random numbers in those.
+            // Don't preload additional realms, since every child would see the same random numbers
+            // in them.
             if globals::needs_realms(&source) {
                 return None;
             }
             realm
                 .host
-                .in_advance(|| realm.run_script(&path.to_string_lossy(), source))?
+                .preload(|| realm.run_script(&path.to_string_lossy(), source))?
                 .ok()?;
         }
-        // A collection writes to every object, so a fork would copy all their pages.
+        // Collect now: a GC writes to every object, which would make each child copy all those
+        // pages.
         realm.runtime.run_gc();
         realm.runtime.set_gc_threshold(FIRST_COLLECTION_BYTES);
         Some(realm)
     }
 
-    /// Runs the remaining sources in a fork. Returns the exit code.
+    /// Runs the remaining sources in a forked child. Returns the exit code.
     pub fn resume(&self, groups: &[Vec<Source>]) -> u8 {
         self.host.output.release();
         run_groups(Some(self), groups, &self.host.options, &self.host.output)
@@ -182,31 +189,33 @@ impl Realm {
         self.report_rejections()
     }
 
-    /// Creates realms before a source runs, if it needs them.
+    /// Creates the additional realms that a source needs, before it runs.
     fn prepare(&self, source: &str) -> Result<(), Stop> {
         if !self.host.options.test262 {
             return Ok(());
         }
         globals::prepare_realms(&self.runtime, &self.host, source).map_err(|error| {
-            complain(&format!("runner shell: cannot create a realm: {error}"));
-            Stop::Unreadable
+            print_error(&format!("runner shell: cannot create a realm: {error}"));
+            Stop::SetupFailed
         })
     }
 
     fn read(&self, path: &Path) -> Result<String, Stop> {
         host::read_source(path).map_err(|error| {
             self.host.output.flush();
-            complain(&format!("Error reading '{}': {error}", path.display()));
-            Stop::Unreadable
+            print_error(&format!("Error reading '{}': {error}", path.display()));
+            Stop::SetupFailed
         })
     }
 
     fn run_script(&self, name: &str, source: String) -> Result<(), Stop> {
-        self.attempt(name, |ctx| self.host.run_first(ctx, name, source))?;
+        self.attempt(name, |ctx| {
+            self.host.run_top_level_script(ctx, name, source)
+        })?;
         self.run_jobs(name)
     }
 
-    /// Runs a module, and jobs and tasks until its top-level await is settled.
+    /// Runs a module, then runs jobs and tasks until its top-level await settles.
     fn run_module(&self, name: &str, source: String) -> Result<(), Stop> {
         let evaluation = self.attempt(name, |ctx| {
             self.host.phase.set(Phase::Parse);
@@ -239,7 +248,8 @@ impl Realm {
         Ok(())
     }
 
-    /// Runs the oldest task of `setTimeout`, ignoring its delay. Returns false if no task is left.
+    /// Runs the oldest `setTimeout` callback, ignoring its delay. Returns whether there was a
+    /// callback to run.
     fn run_task(&self) -> Result<bool, Stop> {
         let Some(task) = self.host.tasks.borrow_mut().pop_front() else {
             return Ok(false);
@@ -252,7 +262,7 @@ impl Realm {
         Ok(true)
     }
 
-    /// Runs promise jobs until none is left.
+    /// Drains the queue of promise jobs.
     fn run_jobs(&self, running: &str) -> Result<(), Stop> {
         loop {
             match self.runtime.execute_pending_job() {
@@ -283,7 +293,7 @@ impl Realm {
         Err(Stop::Threw)
     }
 
-    /// Runs a function in the realm, and reports an exception if there is one.
+    /// Calls `run` in the realm, and reports any exception that it throws.
     fn attempt<T>(
         &self,
         running: &str,
@@ -291,7 +301,7 @@ impl Realm {
     ) -> Result<T, Stop> {
         self.context.with(|ctx| {
             run(&ctx).map_err(|error| {
-                // An error of the Rust binding becomes an ordinary exception.
+                // Convert an error from the Rust bindings into an ordinary exception.
                 if !error.is_exception() {
                     host::throw(&ctx, &error.to_string());
                 }
@@ -304,8 +314,8 @@ impl Realm {
     }
 }
 
-/// Resolves specifiers: each is a path, relative to the directory of the file that imports. As in d8, `x.mjs`
-/// means the same as `./x.mjs`.
+/// Resolves and loads modules. A specifier is a path relative to the importing file's directory. As
+/// in d8, `x.mjs` is equivalent to `./x.mjs`.
 #[derive(Clone)]
 pub struct Files(pub Rc<Host>);
 
@@ -317,7 +327,7 @@ impl Resolver for Files {
         specifier: &str,
         _attributes: Option<ImportAttributes<'js>>,
     ) -> rquickjs::Result<String> {
-        // If a module imports another one, it has been parsed.
+        // Imports are only resolved once the importing module has parsed successfully.
         if self.0.phase.get() == Phase::Parse {
             self.0.phase.set(Phase::Resolution);
         }
@@ -355,14 +365,16 @@ fn declare<'js>(
     Ok(module)
 }
 
-/// The name of the module in this file. It is the same for all specifiers of the file, so that it is loaded once.
+/// Returns the canonical module name for a file, so that different specifiers for it load the
+/// module only once.
 pub fn name(path: &Path) -> String {
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
     normalize(&absolute).to_string_lossy().into_owned()
 }
 
-/// Writes a line to standard error. If that is closed or full, the exit code still tells of the failure.
-fn complain(text: &str) {
+/// Writes a line to stderr, best-effort. If the write fails, the exit code still signals the
+/// failure.
+fn print_error(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 

@@ -20,7 +20,7 @@ use rquickjs::{Coerced, Ctx, Function, Object, Persistent, Result, Value};
 use crate::globals;
 use crate::host::{self, Host};
 
-/// A place in a source.
+/// A source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Position {
     file: String,
@@ -28,7 +28,8 @@ struct Position {
     column: usize,
 }
 
-/// Prints the report of an uncaught exception. `running` names the source that ran, for exceptions without a position.
+/// Prints an uncaught exception. `running` is the name of the current source, used if the exception
+/// has no position.
 pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, running: &str) {
     if host.options.test262 {
         globals::print_uncaught(ctx, &host.output, host.phase.get(), exception);
@@ -85,7 +86,7 @@ fn rendered(
         None => format!("{running}:1: {text}\n"),
     };
     if let (Some(source), Some(position)) = (source, position) {
-        // Tabs stay tabs, so that the caret is below its column whatever the width of a tab.
+        // Preserve tabs, so that the caret lines up regardless of the tab width.
         let before = source.chars().take(position.column.saturating_sub(1));
         let indent: String = before.map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
         report.push_str(&format!("{source}\n{indent}^\n"));
@@ -133,26 +134,27 @@ fn frame_position(frame: &str) -> Option<Position> {
     })
 }
 
-/// What the engine has told about the last thrown values.
+/// The most recently thrown values, as recorded by `Error.prepareStackTrace`.
 #[derive(Default)]
 pub struct LastThrown {
-    /// The last one that is not an Error, and the frames that it was thrown through.
+    /// The last thrown value that is not an Error, and its stack trace.
     other: RefCell<Option<(Persistent<Value<'static>>, String)>>,
     /// The last Error that was created while no code was running.
-    of_parser: RefCell<Option<Persistent<Value<'static>>>>,
+    parse_error: RefCell<Option<Persistent<Value<'static>>>>,
 }
 
 impl LastThrown {
-    /// The frames that `value` was thrown through, if it is the last thrown value.
+    /// Returns the stack trace of `value`, if it is the last thrown value.
     fn frames_of<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> Option<String> {
         let (thrown, frames) = self.other.borrow().clone()?;
         (thrown.restore(ctx).ok()? == *value).then_some(frames)
     }
 
-    /// Whether `value` was thrown by the parser before the script ran, and not by `eval` or a function like it.
-    pub fn is_of_parser<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> bool {
-        let of_parser = self.of_parser.borrow().clone();
-        of_parser
+    /// Whether `value` was thrown by the parser before the script ran, and not by `eval` or a
+    /// function like it.
+    pub fn is_parse_error<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> bool {
+        let parse_error = self.parse_error.borrow().clone();
+        parse_error
             .and_then(|error| error.restore(ctx).ok())
             .is_some_and(|error| error == *value)
     }
@@ -162,7 +164,8 @@ impl LastThrown {
     }
 }
 
-/// Whether a function was running, such as that of a script. The place of a syntax error is a frame without one.
+/// Whether the stack contains a running function or script. A syntax error has a single frame with
+/// no function.
 fn has_function<'js>(frames: &[Object<'js>]) -> bool {
     let [frame] = frames else {
         return !frames.is_empty();
@@ -177,7 +180,7 @@ fn has_function<'js>(frames: &[Object<'js>]) -> bool {
 pub fn install<'js>(ctx: &Ctx<'js>, last: Rc<LastThrown>) -> Result<()> {
     let prepare = move |ctx: Ctx<'js>, error: Value<'js>, frames: Vec<Object<'js>>| {
         if !has_function(&frames) {
-            *last.of_parser.borrow_mut() = Some(Persistent::save(&ctx, error.clone()));
+            *last.parse_error.borrow_mut() = Some(Persistent::save(&ctx, error.clone()));
         }
         let frames = listed(&frames);
         let Some(object) = error.as_object().filter(|object| object.is_error()) else {
@@ -211,8 +214,8 @@ fn headline<'js>(ctx: &Ctx<'js>, error: &Object<'js>) -> String {
     }
 }
 
-/// One line for each frame. If the stack is exhausted, the frames' methods cannot be called, and the frames are left
-/// out.
+/// Formats one line per frame. After a stack overflow the frames' methods cannot be called, so the
+/// frames are omitted.
 fn listed(frames: &[Object<'_>]) -> String {
     let mut lines = String::new();
     if let Some(getters) = frames.first().and_then(|frame| Getters::new(frame).ok()) {
@@ -224,7 +227,7 @@ fn listed(frames: &[Object<'_>]) -> String {
     lines
 }
 
-/// The methods of a frame object. They are looked up once for each trace, because scripts may throw often.
+/// The methods of a frame object, looked up once per trace because scripts may throw often.
 struct Getters<'js> {
     function: Function<'js>,
     file: Function<'js>,

@@ -1,4 +1,5 @@
-//! The shell as a [fork server](ForkServer): each test is a fork of a process whose realm is ready.
+//! Runs the shell as a [fork server](ForkServer): each test is forked from a process with an
+//! initialised realm.
 
 use std::collections::HashSet;
 use std::hash::BuildHasher;
@@ -11,25 +12,25 @@ use crate::args::{self, Options, ShellCommand, Source};
 use crate::engine::{self, Realm};
 use crate::host::read_source;
 
-/// The maximum number of realms with a harness. Each makes every fork a little slower.
+/// The maximum number of realms with a preloaded harness. Each one makes forking slightly slower.
 const MAX_HARNESSES: usize = 6;
 
 /// The maximum number of realms of any kind.
 const MAX_REALMS: usize = 12;
 
-/// Serves a worker until it leaves.
+/// Serves a worker's requests until it disconnects.
 pub fn serve() -> io::Result<()> {
     let mut server = ForkServer::new()?;
     let mut realms = Realms::default();
     loop {
-        let words = server.request()?;
-        let prepared = match args::parse(words.iter().cloned()) {
+        let arguments = server.request()?;
+        let prepared = match args::parse(arguments.iter().cloned()) {
             Ok(ShellCommand::Run(options)) => realms.prepare(options),
             _ => None,
         };
         let Some(parent) = server.fork()? else {
             let code = prepared.map_or_else(
-                || engine::run(&words),
+                || engine::run(&arguments),
                 |(realm, groups)| realm.resume(&groups),
             );
             ForkServer::end_fork(code);
@@ -38,14 +39,15 @@ pub fn serve() -> io::Result<()> {
     }
 }
 
-/// What a realm is prepared for: options without sources, and the path and text of a harness.
+/// The cache key of a prepared realm: the options without their sources, and the harness's path and
+/// source.
 type RealmKind = (Options, Option<(PathBuf, String)>);
 
 #[derive(Default)]
 struct Realms {
     /// `None` for a kind that cannot be prepared.
     prepared: Vec<(RealmKind, Option<Realm>)>,
-    /// The hashes of harnesses.
+    /// Hashes of the candidate harnesses seen so far.
     seen: HashSet<u64>,
 }
 
@@ -67,12 +69,13 @@ impl Realms {
         Some((self.prepared[at].1.as_ref()?, groups))
     }
 
-    /// Returns the index of a realm of this kind, which it makes if that is worthwhile.
+    /// Returns the index of a realm of this kind, creating the realm if it is worth caching.
     fn find(&mut self, kind: RealmKind) -> Option<usize> {
         let known = self.prepared.iter().position(|(other, _)| *other == kind);
         let at = known.unwrap_or(self.prepared.len());
         if known.is_none() {
-            // A script that comes first in only one command is a test, not a harness. So the first sight only notes its hash.
+            // A script that is listed first in only one command is a test, not a harness, so wait
+            // until it is seen a second time.
             let is_worthwhile = match &kind.1 {
                 Some(harness) => {
                     at < MAX_HARNESSES && !self.seen.insert(self.seen.hasher().hash_one(harness))
@@ -82,7 +85,7 @@ impl Realms {
             if !is_worthwhile {
                 return None;
             }
-            // A failure is remembered too, so that it is not tried for every test.
+            // Cache failures too, to avoid retrying for every test.
             let realm = Realm::prepared(kind.0.clone(), kind.1.clone());
             self.prepared.push((kind, realm));
         }

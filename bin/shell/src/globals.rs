@@ -1,4 +1,4 @@
-//! What the shell gives to scripts: d8's functions, and the `$262` that test262 requires.
+//! The globals available to scripts: d8's functions, and the `$262` object that test262 requires.
 
 use std::io::{self, BufRead as _};
 use std::path::Path;
@@ -10,7 +10,9 @@ use rquickjs::{
     Value,
 };
 
-use crate::host::{self, Host, Output, Phase, define, define_print, hide, printer, text, throw};
+use crate::host::{
+    self, Host, Output, Phase, define, define_non_enumerable, define_print, printer, text, throw,
+};
 
 /// The result of `version()`.
 const VERSION: &str = "quickjs-ng (rquickjs 0.14)";
@@ -49,14 +51,15 @@ pub fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     define(&globals, "version", || VERSION)?;
     let own = Rc::clone(host);
     define(&globals, "quit", move |code: Opt<Coerced<i32>>| {
-        if own.may_reach_outside() {
+        if own.allow_side_effect() {
             own.output.flush();
             std::process::exit(code.0.map_or(0, |code| code.0));
         }
     })?;
     let own = Rc::clone(host);
     let random = Function::new(ctx.clone(), move || own.random())?;
-    // Unlike a function of the binding, a bound one is like the engine's own in all that test262 checks.
+    // Unlike a function created by the bindings, a bound function passes test262's checks for
+    // built-ins.
     let bound: Function<'js> = random
         .get::<_, Function<'js>>("bind")?
         .call((This(random.clone()),))?;
@@ -117,7 +120,7 @@ fn contents(ctx: &Ctx<'_>, host: &Host, path: &str) -> Result<Vec<u8>> {
 
 /// `readline()`: the next line of stdin without its newline; `None` at the end of the input.
 fn read_line(host: &Host) -> Option<String> {
-    if !host.may_reach_outside() {
+    if !host.allow_side_effect() {
         return None;
     }
     host.output.flush();
@@ -131,11 +134,12 @@ fn read_line(host: &Host) -> Option<String> {
     }
 }
 
-/// How many realms a test can create. They are created before it runs, because the engine's binding cannot create any
-/// while scripts run. No test creates more than four.
+/// The maximum number of realms that a test can create. They are created up front, because the
+/// bindings cannot create one while a script is running. No test needs more than four.
 const MAX_REALMS: usize = 8;
 
-/// The report of a module that waits for ever. No negative test expects an error of this type.
+/// The error printed for a module whose top-level await never settles. No negative test expects
+/// this error type.
 pub const UNSETTLED: &str = "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n";
 
 /// Whether a source may create realms.
@@ -146,7 +150,7 @@ pub fn needs_realms(source: &str) -> bool {
 /// Creates realms in advance if a source [needs](needs_realms) them.
 ///
 /// # Errors
-/// The engine cannot create a realm.
+/// Fails if the engine cannot create a realm.
 pub fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Result<()> {
     if !needs_realms(source) || !host.realms.borrow().is_empty() {
         return Ok(());
@@ -176,7 +180,8 @@ fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> 
     define(&own, "createRealm", move |ctx: Ctx<'js>| {
         create_realm(&ctx, &realms)
     })?;
-    // A native function runs in its caller's realm, so a function of this realm has to call it.
+    // A native function runs in its caller's realm, so wrap it in a JavaScript function from this
+    // realm.
     let scripts = Rc::clone(host);
     let run = Function::new(ctx.clone(), move |ctx: Ctx<'js>, code: Coerced<String>| {
         scripts.run_script(&ctx, "evalScript", code.0)
@@ -184,7 +189,7 @@ fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> 
     let caller: Function<'js> =
         ctx.eval("(run) => function evalScript(code) { return run(code); }")?;
     own.set("evalScript", caller.call::<_, Function<'js>>((run,))?)?;
-    hide(ctx, "$262", own.clone().into_value())?;
+    define_non_enumerable(ctx, "$262", own.clone().into_value())?;
     Ok(own)
 }
 
@@ -199,7 +204,8 @@ fn create_realm<'js>(ctx: &Ctx<'js>, host: &Host) -> Result<Object<'js>> {
     }
 }
 
-/// Prints an uncaught exception for test262's judge: its phase, the name of its constructor, and its message.
+/// Prints an uncaught exception for test262's judge: its phase, the name of its constructor, and
+/// its message.
 pub fn print_uncaught<'js>(ctx: &Ctx<'js>, output: &Output, phase: Phase, exception: &Value<'js>) {
     let phase = match phase {
         Phase::Parse => "parse",

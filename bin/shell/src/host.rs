@@ -1,4 +1,4 @@
-//! The state that the functions of a realm share, its buffered output, and how a function is defined.
+//! State shared by a realm's native functions, buffered stdout, and helpers for defining functions.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -18,33 +18,33 @@ use crate::exception::LastThrown;
 /// The file name of code given with `-e`, as in d8.
 pub const UNNAMED: &str = "unnamed";
 
-/// The maximum time for a harness that runs in advance.
-const IN_ADVANCE: Duration = Duration::from_millis(200);
+/// The timeout for preloading a harness.
+const PRELOAD_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The phase in which an error happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
-    /// While a script or a module was parsed.
+    /// Parsing a script or module.
     Parse,
-    /// While modules were found and linked.
+    /// Resolving and linking modules.
     Resolution,
-    /// While code ran.
+    /// Running code.
     #[default]
     Runtime,
 }
 
-/// The state that the functions of a realm share.
+/// State shared by a realm's native functions.
 #[derive(Default)]
 pub struct Host {
-    /// The options of the command line.
+    /// The command-line options.
     pub options: Rc<Options>,
     /// Standard output.
     pub output: Rc<Output>,
-    /// The tasks of `setTimeout`, oldest first.
+    /// Pending `setTimeout` callbacks, oldest first.
     pub tasks: RefCell<VecDeque<Persistent<Function<'static>>>>,
     /// Rejected promises without a handler, with their reasons.
     pub rejections: RefCell<Vec<(Persistent<Value<'static>>, Persistent<Value<'static>>)>>,
-    /// What is known of the last thrown values.
+    /// The most recently thrown values.
     pub last_thrown: Rc<LastThrown>,
     /// The `$262` objects of realms that were created in advance for `createRealm`.
     pub realms: RefCell<Vec<Persistent<Object<'static>>>>,
@@ -52,9 +52,9 @@ pub struct Host {
     pub phase: Cell<Phase>,
     /// The code of the last `-e` that ran.
     pub code: RefCell<String>,
-    /// While a harness runs in advance: when it is given up.
-    give_up: Cell<Option<Instant>>,
-    /// The state of `Math.random`, from its first call on.
+    /// The deadline for preloading a harness. `None` unless one is being preloaded.
+    preload_deadline: Cell<Option<Instant>>,
+    /// The generator behind `Math.random`, seeded on first use.
     random: RefCell<Option<fastrand::Rng>>,
 }
 
@@ -67,33 +67,38 @@ impl Host {
         })
     }
 
-    /// Runs a harness on behalf of later forks. Returns `None` if it was given up.
-    pub fn in_advance<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
-        self.give_up.set(Some(Instant::now() + IN_ADVANCE));
+    /// Preloads a harness for future children by calling `run`. Returns `None` if preloading was
+    /// aborted.
+    pub fn preload<T>(&self, run: impl FnOnce() -> T) -> Option<T> {
+        self.preload_deadline
+            .set(Some(Instant::now() + PRELOAD_TIMEOUT));
         let result = run();
-        let was_given_up = self.must_give_up();
-        self.give_up.set(None);
-        (!was_given_up).then_some(result)
+        let was_aborted = self.should_abort_preload();
+        self.preload_deadline.set(None);
+        (!was_aborted).then_some(result)
     }
 
-    pub fn must_give_up(&self) -> bool {
-        self.give_up
+    pub fn should_abort_preload(&self) -> bool {
+        self.preload_deadline
             .get()
             .is_some_and(|time| Instant::now() >= time || self.output.holds_too_much())
     }
 
-    /// Whether a script may do what each process has to do for itself. If it runs in advance, it is given up instead.
-    pub fn may_reach_outside(&self) -> bool {
-        self.give_up.update(|time| time.map(|_| Instant::now()));
-        self.give_up.get().is_none()
+    /// Whether a script may perform an operation that children cannot inherit, such as I/O. While a
+    /// harness is being preloaded, this returns false and aborts the preload.
+    pub fn allow_side_effect(&self) -> bool {
+        self.preload_deadline
+            .update(|time| time.map(|_| Instant::now()));
+        self.preload_deadline.get().is_none()
     }
 
-    /// `Math.random()`. The engine's own is seeded with its realm, so all forks would draw the same numbers.
+    /// Implements `Math.random()`. The engine's version is seeded when the realm is created, so
+    /// every forked child would get the same numbers from it.
     pub fn random(&self) -> f64 {
         let seeded = || {
             fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()))
         };
-        if self.may_reach_outside() {
+        if self.allow_side_effect() {
             self.random.borrow_mut().get_or_insert_with(seeded).f64()
         } else {
             0.0
@@ -102,14 +107,14 @@ impl Host {
 
     /// Reads a file for a script.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        if self.may_reach_outside() {
+        if self.allow_side_effect() {
             std::fs::read(path)
         } else {
             Err(io::ErrorKind::Interrupted.into())
         }
     }
 
-    /// Adds a rejection without a handler, or removes it once it has one.
+    /// Records an unhandled rejection, or forgets it once a handler is attached.
     pub fn track_rejection<'js>(
         &self,
         ctx: &Ctx<'js>,
@@ -126,15 +131,21 @@ impl Host {
         }
     }
 
-    /// Runs a classic script of the command line, and sets the phase in which it ends.
-    pub fn run_first<'js>(&self, ctx: &Ctx<'js>, name: &str, source: String) -> Result<()> {
+    /// Runs a classic script from the command line, and records the phase that it reached.
+    pub fn run_top_level_script<'js>(
+        &self,
+        ctx: &Ctx<'js>,
+        name: &str,
+        source: String,
+    ) -> Result<()> {
         self.phase.set(Phase::Runtime);
         match self.run_script(ctx, name, source) {
             Ok(_) => Ok(()),
-            // The engine parses and runs a script in one step.
+            // The engine parses and runs a script in one step, so infer the phase from the
+            // exception.
             Err(Error::Exception) => {
                 let exception = ctx.catch();
-                if self.last_thrown.is_of_parser(ctx, &exception) {
+                if self.last_thrown.is_parse_error(ctx, &exception) {
                     self.phase.set(Phase::Parse);
                 }
                 Err(ctx.throw(exception))
@@ -161,11 +172,11 @@ impl Host {
 /// Defines `print` as test262 requires: not enumerable.
 pub fn define_print<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     let print = Function::new(ctx.clone(), printer(host, true, false))?.with_name("print")?;
-    hide(ctx, "print", print.into_value())
+    define_non_enumerable(ctx, "print", print.into_value())
 }
 
 /// Defines a global property that is not enumerable, as test262 requires of host-defined ones.
-pub fn hide<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result<()> {
+pub fn define_non_enumerable<'js>(ctx: &Ctx<'js>, name: &str, value: Value<'js>) -> Result<()> {
     let object: Object<'js> = ctx.globals().get("Object")?;
     let define: Function<'js> = object.get("defineProperty")?;
     let descriptor = Object::new(ctx.clone())?;
@@ -186,7 +197,7 @@ pub fn define<'js, P, F: IntoJsFunc<'js, P> + 'js>(
     )
 }
 
-/// `print` and similar functions: writes the arguments, separated by blanks.
+/// Implements `print` and similar functions, which write their arguments separated by spaces.
 pub fn printer<'js>(
     host: &Rc<Host>,
     newline: bool,
@@ -194,18 +205,18 @@ pub fn printer<'js>(
 ) -> impl Fn(Ctx<'js>, Rest<Value<'js>>) -> Result<()> + use<'js> {
     let host = Rc::clone(host);
     move |ctx, values| {
-        let mut words = Vec::new();
+        let mut arguments = Vec::new();
         for value in &values.0 {
-            words.push(display(&ctx, value)?);
+            arguments.push(display(&ctx, value)?);
         }
 
-        let mut line = words.join(" ");
+        let mut line = arguments.join(" ");
         if newline {
             line.push('\n');
         }
         if !stderr {
             host.output.write(&line);
-        } else if host.may_reach_outside() {
+        } else if host.allow_side_effect() {
             // An error is ignored: stderr may be closed.
             let _ = io::stderr().write_all(line.as_bytes());
         }
@@ -213,7 +224,8 @@ pub fn printer<'js>(
     }
 }
 
-/// Throws an Error. (With the binding's own function, `stack` would lack the message, which is set after it.)
+/// Throws an Error. Avoids the bindings' helper, which sets the message after construction and so
+/// leaves it out of `stack`.
 pub fn throw(ctx: &Ctx<'_>, message: &str) -> Error {
     let constructor = ctx.globals().get::<_, Constructor<'_>>("Error");
     match constructor.and_then(|constructor| constructor.construct((message,))) {
@@ -222,7 +234,7 @@ pub fn throw(ctx: &Ctx<'_>, message: &str) -> Error {
     }
 }
 
-/// The text that d8 prints for a value: `String(value)`, but for symbols their description.
+/// Converts a value to a string as d8 does: `String(value)`, or the description of a symbol.
 pub fn display<'js>(ctx: &Ctx<'js>, value: &Value<'js>) -> Result<String> {
     let value = match value.as_symbol() {
         Some(symbol) => symbol.description()?,
@@ -235,7 +247,7 @@ pub fn display<'js>(ctx: &Ctx<'js>, value: &Value<'js>) -> Result<String> {
     }
 }
 
-/// Replaces lone surrogates, which UTF-8 cannot represent, by replacement characters.
+/// Replaces lone surrogates, which UTF-8 cannot represent, with replacement characters.
 fn well_formed<'js>(ctx: &Ctx<'js>, text: rquickjs::String<'js>) -> Result<String> {
     let prototype: Object<'js> = ctx
         .globals()
@@ -246,21 +258,22 @@ fn well_formed<'js>(ctx: &Ctx<'js>, text: rquickjs::String<'js>) -> Result<Strin
         .call((This(text),))
 }
 
-/// Reads a source. As in d8, bytes that are not UTF-8 become replacement characters.
+/// Reads a source file. As in d8, invalid UTF-8 becomes replacement characters.
 ///
 /// # Errors
-/// The file cannot be read.
+/// Fails if the file cannot be read.
 pub fn read_source(path: &Path) -> io::Result<String> {
     std::fs::read(path).map(text)
 }
 
-/// Returns the text of a source's bytes.
+/// Decodes source bytes as UTF-8, lossily.
 pub fn text(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes)
         .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
-/// Throws a SyntaxError if the source contains NUL: the engine takes C strings and would report it less clearly.
+/// Throws a SyntaxError if the source contains NUL: the engine takes C strings and would report it
+/// less clearly.
 pub fn refuse_nul(ctx: &Ctx<'_>, source: &str) -> Result<()> {
     if source.contains('\0') {
         Err(Exception::throw_syntax(
@@ -275,15 +288,16 @@ pub fn refuse_nul(ctx: &Ctx<'_>, source: &str) -> Result<()> {
 /// The size of the buffer.
 const CAPACITY_BYTES: usize = 64 * 1024;
 
-/// How long printed text may stay in the buffer while a script runs, so that a test that is killed at its deadline
-/// loses hardly any output.
+/// How long printed text may stay in the buffer while a script runs, so that a test that is killed
+/// at its deadline loses hardly any output.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Buffered standard output. It is flushed when the buffer is full, before anything that may block, and at the end.
+/// Buffered standard output. It is flushed when the buffer is full, before anything that may block,
+/// and at the end.
 pub struct Output {
     buffer: RefCell<BufWriter<io::Stdout>>,
     flushed: RefCell<Instant>,
-    /// What was written before [`Self::release`].
+    /// Output held back until [`Self::release`] is called.
     held: RefCell<Option<String>>,
 }
 
@@ -298,7 +312,7 @@ impl Default for Output {
 }
 
 impl Output {
-    /// Returns an output that prints nothing until it is released.
+    /// Creates an output that holds everything back until it is released.
     pub fn held() -> Self {
         Self {
             held: RefCell::new(Some(String::new())),
@@ -311,7 +325,7 @@ impl Output {
         self.write(&self.held.take().unwrap_or_default());
     }
 
-    /// Whether more is held than a buffer would keep.
+    /// Whether the held output exceeds the buffer's capacity.
     fn holds_too_much(&self) -> bool {
         self.held
             .borrow()
@@ -334,7 +348,8 @@ impl Output {
         *self.flushed.borrow_mut() = Instant::now();
     }
 
-    /// Flushes if text has waited too long. The engine calls this regularly while a script runs.
+    /// Flushes if output has been buffered for too long. The engine calls this periodically while a
+    /// script runs.
     pub fn flush_if_late(&self) {
         let waiting = !self.buffer.borrow().buffer().is_empty();
         if waiting && self.flushed.borrow().elapsed() > FLUSH_INTERVAL {
@@ -343,7 +358,8 @@ impl Output {
     }
 }
 
-/// Ends the process, because standard output cannot be written: nothing would see further results or an error message.
+/// Exits because stdout is no longer writable, so nobody would see more results or an error
+/// message.
 fn exit_without_reader() -> ! {
     std::process::exit(1)
 }

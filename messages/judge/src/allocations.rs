@@ -1,5 +1,5 @@
-//! Predictable builds: a test must allocate the same in every run (V8 9.2 `tools/predictable_wrapper.py`, V8 5.4
-//! `execution.py`).
+//! The judge for predictable builds, where a test must make the same allocations in every run (V8
+//! 9.2 `tools/predictable_wrapper.py`, V8 5.4 `execution.py`).
 
 use flotilla_messages::{Judgement, Outcome, Output};
 
@@ -8,7 +8,7 @@ use crate::line_reader::LineJudge;
 use crate::printed::{CheckResult, TooLong};
 use crate::text::quoted_or_nothing;
 
-/// The number of runs after which a test counts as predictable.
+/// The number of matching runs required for a test to pass.
 const RUNS: u32 = 3;
 
 const LINE_PREFIX: &str = "### Allocations = ";
@@ -22,8 +22,8 @@ pub(super) struct Allocations {
 }
 
 impl Allocations {
-    /// The state before the first run. If `required`, a run that prints no hash of its allocations fails; before V8
-    /// 6.6, two runs without one counted as equal.
+    /// Creates the state for a test that has not run yet. If `required`, a run that prints no
+    /// allocation hash fails. Before V8 6.6, two runs without a hash were considered equal.
     pub(super) fn new(required: bool) -> Self {
         Self {
             required,
@@ -32,8 +32,9 @@ impl Allocations {
         }
     }
 
-    /// Adds the output of a run; `hash` finds the last line with a hash in it. Returns the judgement, or `None` if the
-    /// test must run again. The exit code does not count: a test that fails in the same way each time is predictable.
+    /// Records the output of a run. `hash` extracts its last hash line. Returns the judgement, or
+    /// `None` if the test must run again. The exit code is ignored: a test that fails the same way
+    /// every time is still predictable.
     pub(super) fn next(
         &mut self,
         output: &Output,
@@ -41,11 +42,11 @@ impl Allocations {
     ) -> Option<Judgement> {
         self.runs += 1;
         if output.timed_out {
-            let why = format!("exceeded the time limit in run {}", self.runs);
+            let why = format!("timed out in run {}", self.runs);
             return Some(because(Outcome::Timeout, why));
         }
         if output.crashed() {
-            let why = format!("ended by {} in run {}", output.exit, self.runs);
+            let why = format!("{} in run {}", output.exit.description(), self.runs);
             return Some(because(Outcome::Crash, why));
         }
         let found = match hash() {
@@ -54,14 +55,14 @@ impl Allocations {
         };
         if found.is_none() && self.required {
             let why = format!(
-                "run {} printed no line '{LINE_PREFIX}...', as builds for verification do",
+                "run {} printed no line '{LINE_PREFIX}...', which verification builds print",
                 self.runs
             );
             return Some(because(Outcome::Fail, why));
         }
         if self.runs > 1 && found != self.last {
             let why = format!(
-                "run {} printed {}, the one before {}",
+                "run {} printed {}, but the previous run printed {}",
                 self.runs,
                 quoted_or_nothing(found.as_deref()),
                 quoted_or_nothing(self.last.as_deref())
@@ -90,7 +91,7 @@ impl LineJudge for LastHash {
         }
     }
 
-    /// The line, instead of what is wrong with it.
+    /// Returns the hash line. Other line judges return a failure reason here.
     fn finish(self: Box<Self>) -> CheckResult {
         if self.line.is_some() && !self.whole {
             return Err(TooLong("a hash of allocations is too long".into()));

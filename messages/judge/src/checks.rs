@@ -1,4 +1,5 @@
-//! The checks of custom suites and of GoogleTest: exit code, expected text, patterns, an error, and signs of a skip.
+//! The judge for custom suites and GoogleTest. Checks the exit code, expected output, patterns and
+//! expected error, and detects skipped tests.
 
 use std::sync::Arc;
 
@@ -6,7 +7,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Stream};
 use regex::Regex;
 
-use crate::crash::{is_abort, is_violent};
+use crate::crash::{is_abnormal_exit, is_abort};
 use crate::printed::{CheckResult, Printed};
 use crate::regexes::{Anchors, RegexCache};
 use crate::search::First;
@@ -20,7 +21,7 @@ fn patterns(checks: &Checks, stream: Stream) -> &Patterns {
     }
 }
 
-/// The patterns by which a test reports on this stream that it was skipped.
+/// The patterns on this stream that indicate that the test skipped itself.
 fn skip_patterns(checks: &Checks, stream: Stream) -> &[String] {
     match stream {
         Stream::Stdout => &checks.skip.stdout,
@@ -43,16 +44,17 @@ pub(super) fn searched(checks: &Checks, stream: Stream) -> Vec<String> {
     searched
 }
 
-/// What is wrong with a pattern; `None` if it is usable.
+/// Validates a pattern. Returns the error message if it is invalid.
 pub fn pattern_problem(pattern: &str) -> Option<String> {
     compile(pattern, &RegexCache::default())
         .err()
         .map(|error| error.to_string())
 }
 
-/// Returns true if a usable pattern matches any text, because it can match nothing at all: ``, `^`, `.*`, `(SKIP)?`.
+/// Whether a valid pattern matches every input because it can match the empty string: ``, `^`,
+/// `.*`, `(SKIP)?`.
 pub fn matches_anything(pattern: &str) -> bool {
-    // At the end of a text, only nothing is left to match, whatever comes before it.
+    // Only an empty match is possible at the end of the input. Try it after each kind of character.
     let at_end = |regex: &Regex| {
         ["", "a", " ", "\n"]
             .iter()
@@ -61,7 +63,7 @@ pub fn matches_anything(pattern: &str) -> bool {
     pattern == "^" || compile(pattern, &RegexCache::default()).is_ok_and(|regex| at_end(&regex))
 }
 
-/// Why a pattern of a suite cannot be used.
+/// An invalid pattern in a suite's configuration.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", describe(.0))]
 struct PatternError(#[from] regex::Error);
@@ -70,18 +72,19 @@ fn describe(error: &regex::Error) -> String {
     if let regex::Error::CompiledTooBig(_) = error {
         return "the regular expression is too large".into();
     }
-    // The last line has the error, the ones before show its position.
+    // The last line is the message. The earlier lines only show the position.
     let text = error.to_string();
     let last = text.lines().last().unwrap_or_default();
     last.strip_prefix("error: ").unwrap_or(last).to_owned()
 }
 
-/// `^` and `$` match at line ends, since output has many lines.
+/// Compiles a pattern in multi-line mode, so that `^` and `$` match at every line.
 fn compile(pattern: &str, regexes: &RegexCache) -> Result<Arc<Regex>, PatternError> {
     Ok(regexes.get(pattern, Anchors::Lines)?)
 }
 
-/// Why a check fails; `None` if all succeed. `difference` is the result of the comparison with the expected texts.
+/// Returns the reason for the first failed check, or `None` if all pass. `difference` compares the
+/// output with the expected output.
 pub(super) fn failure(
     output: &Output,
     stdout: &Printed<'_>,
@@ -90,7 +93,7 @@ pub(super) fn failure(
     checks: &Checks,
     regexes: &RegexCache,
 ) -> CheckResult {
-    // With TAP, the right exit code depends on the subtests.
+    // With TAP, the expected exit code depends on the subtests, so the TAP reader checks it.
     if checks.tap.is_none()
         && let Some(why) = exit_failure(output.exit, checks.exit)
     {
@@ -102,7 +105,7 @@ pub(super) fn failure(
             .map_or(Ok(false), |line| stdout.matches(&line))?
     {
         return Ok(Some(
-            "ended with exit code 0, but GoogleTest did not report that the test passed".into(),
+            "exited with code 0, but GoogleTest did not report that the test passed".into(),
         ));
     }
     if checks.leaks_fail
@@ -111,8 +114,8 @@ pub(super) fn failure(
         return Ok(Some(format!("left behind: {processes}")));
     }
     if let Some(error) = &checks.error
-        && !stdout.names(error)?
-        && !stderr.names(error)?
+        && !stdout.contains_word(error)?
+        && !stderr.contains_word(error)?
     {
         return Ok(Some(format!("the output does not mention {error}")));
     }
@@ -126,17 +129,18 @@ pub(super) fn failure(
 }
 
 pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
+    let instead_of = |expected: &str| Some(format!("{}, expected {expected}", exit.description()));
     match rule {
         ExitRule::Any => None,
         ExitRule::Failure if !exit.success() => None,
-        ExitRule::Failure => Some(format!("ended with {exit}, expected a failure")),
+        ExitRule::Failure => instead_of("a failure"),
         ExitRule::Abort if is_abort(exit) => None,
-        ExitRule::Abort => Some(format!("ended with {exit}, expected an abort")),
-        ExitRule::Crash if is_violent(exit) => None,
-        ExitRule::Crash => Some(format!("ended with {exit}, expected a crash")),
+        ExitRule::Abort => instead_of("an abort"),
+        ExitRule::Crash if is_abnormal_exit(exit) => None,
+        ExitRule::Crash => instead_of("a crash"),
         ExitRule::Code(code) if exit == Exit::Code(code) => None,
-        ExitRule::Code(0) => Some(format!("ended with {exit}")),
-        ExitRule::Code(code) => Some(format!("ended with {exit}, expected exit code {code}")),
+        ExitRule::Code(0) => Some(exit.description()),
+        ExitRule::Code(code) => instead_of(&format!("exit code {code}")),
     }
 }
 
@@ -161,9 +165,9 @@ fn pattern_failure(
         match compile(pattern, regexes) {
             Ok(regex) if printed.matches(&regex)? => {
                 let found = printed.first(&regex).ok().flatten();
-                // The match may be too long to be shown.
+                // The match may be too long to retrieve, in which case it is not quoted.
                 let found = found.map(|found| quoted(found.captures.get_match().as_str()));
-                let found = found.unwrap_or_else(|| "a long text".into());
+                let found = found.unwrap_or_else(|| "a long string".into());
                 return Ok(Some(format!(
                     "{what} contains {found}, which {pattern:?} forbids"
                 )));
@@ -175,7 +179,8 @@ fn pattern_failure(
     Ok(None)
 }
 
-/// The reason why the test skipped itself, having found that this machine lacks something; `None` if it did not.
+/// Returns the reason if the test skipped itself, for example because this machine lacks something
+/// that it needs.
 pub(super) fn skip_reason<'t>(
     output: &Output,
     stdout: &Printed<'t>,
@@ -195,17 +200,18 @@ pub(super) fn skip_reason<'t>(
     }
     for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
         for pattern in skip_patterns(checks, stream) {
-            // An unusable pattern matches nothing. The suite has refused it when it read its configuration.
+            // Invalid patterns were already rejected when the suite's configuration was loaded.
             let Ok(regex) = compile(pattern, regexes) else {
                 continue;
             };
             if printed.matches(&regex)? {
-                // The match may be too long to be shown.
+                // The match may be too long to retrieve, in which case the reason quotes the
+                // pattern.
                 let found = printed
                     .first(&regex)
                     .ok()
                     .flatten()
-                    .and_then(|found| said(&found));
+                    .and_then(|found| skip_message(&found));
                 return Ok(Some(
                     found.unwrap_or_else(|| format!("its output matches {pattern:?}")),
                 ));
@@ -215,8 +221,8 @@ pub(super) fn skip_reason<'t>(
     Ok(None)
 }
 
-/// What a match says: its first group, or else its line.
-fn said(found: &First<'_>) -> Option<String> {
+/// Extracts the skip reason from a match: its first group, or else the whole line.
+fn skip_message(found: &First<'_>) -> Option<String> {
     let whole = found.captures.get(0)?;
     let before = found
         .text
@@ -246,10 +252,10 @@ fn last_line(stream: &Captured) -> Option<String> {
     Some(untrusted_text(line, SHORT))
 }
 
-/// Returns `checks` together with those for the test of this name in a GoogleTest binary.
+/// Extends `checks` with the checks for the GoogleTest test called `name`.
 ///
-/// GoogleTest's exit code proves nothing: it is 0 if the code under test calls `exit(0)` after a failed assertion, and
-/// if no test has the name that was asked for. So the output decides.
+/// GoogleTest's exit code is not reliable: it is 0 if the code under test calls `exit(0)` after a
+/// failed assertion, or if no test has the requested name. The output is checked instead.
 pub fn with_google_test(mut checks: Checks, name: &str) -> Checks {
     checks.skip.stdout.extend(google_test_skipped(name));
     checks.stdout.forbidden.push(LATE_FAILURE.into());
@@ -257,10 +263,12 @@ pub fn with_google_test(mut checks: Checks, name: &str) -> Checks {
     checks
 }
 
-/// The control sequence that follows a tag such as `[       OK ]` with `--gtest_color=yes`, or comes before it.
+/// The escape sequence that `--gtest_color=yes` prints before and after a tag such as
+/// `[       OK ]`.
 const COLOR: &str = r"(?:\x1b\[[0-9;]*m)?";
 
-/// Returns the pattern of the line that says that this test passed: `[       OK ] Suite.Name (3 ms)`.
+/// Returns a pattern for the line that reports this test as passed:
+/// `[       OK ] Suite.Name (3 ms)`.
 fn google_test_passed(name: &str) -> String {
     format!(
         r"\[       OK \] {COLOR}{}(?: \(\d+ ms\))?\r?$",
@@ -268,18 +276,19 @@ fn google_test_passed(name: &str) -> String {
     )
 }
 
-/// The pattern of an assertion that fails after the test, while its suite or the environment is torn down.
+/// Matches an assertion that fails after the test, during suite or environment teardown.
 const LATE_FAILURE: &str = r"\[       OK \] (?s:.*): Failure\r?$";
 
-/// Returns the patterns that say that this test did not run on purpose.
+/// Returns the patterns that indicate that this test was deliberately skipped.
 fn google_test_skipped(name: &str) -> Vec<String> {
-    // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message first.
+    // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message before the SKIPPED line. Capture
+    // that message as the skip reason.
     let own = regex::escape(name);
     let mut patterns = vec![
         format!(
             r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{own}(?: \(\d+ ms\))?\r?$"
         ),
-        // If the environment skips, GoogleTest begins no test.
+        // If the global environment skips, GoogleTest does not start any test.
         r"Global test environment set-up\.\n.*: Skipped\n(.*)".into(),
     ];
     if name.contains("DISABLED_") {
@@ -316,7 +325,7 @@ mod tests {
         assert_eq!(why("", 0, &with(ExitRule::Code(0))), None);
         assert_eq!(
             why("", 1, &with(ExitRule::Code(0))).unwrap(),
-            "ended with exit code 1"
+            "exited with code 1"
         );
         assert_eq!(why("", 3, &with(ExitRule::Code(3))), None);
         assert!(why("", 0, &with(ExitRule::Code(3))).is_some());

@@ -1,4 +1,5 @@
-//! Tells a crash from a failure. A crash never passes a test that must fail, and a known failure does not excuse it.
+//! Distinguishes crashes from ordinary failures. A crash never satisfies a test that must fail, and
+//! is unexpected even in a known failure.
 
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
@@ -9,17 +10,19 @@ use regex::Regex;
 use crate::printed::Printed;
 use crate::text::{constant_regex, pattern_of};
 
-/// The exit codes of a shell whose child has ended by a signal: 128 and the number of that.
+/// The exit codes that a POSIX shell uses when its child is killed by a signal: 128 plus the signal
+/// number.
 const CHILD_SIGNALLED: RangeInclusive<i32> = 129..=159;
-/// The ends by `abort`: SIGABRT, the same in a shell's child, and Windows' STATUS_STACK_BUFFER_OVERRUN.
+/// The exit statuses that `abort` produces: SIGABRT, SIGABRT as reported by a wrapper script, and
+/// Windows' STATUS_STACK_BUFFER_OVERRUN.
 const ABORTS: [Exit; 3] = [
     Exit::Signal(6),
     Exit::Code(134),
     Exit::Code(0xC000_0409_u32.cast_signed()),
 ];
 
-/// The report of a sanitizer. That of UndefinedBehaviorSanitizer may lack its name, and interpreters speak of a "runtime
-/// error" too, so it needs a place in native code.
+/// Matches a sanitizer report. UndefinedBehaviorSanitizer may omit its name, and interpreters also
+/// print "runtime error", so that form requires a location in native code.
 static SANITIZER: LazyLock<Regex> = LazyLock::new(|| {
     let named = "(?:ERROR|WARNING|FATAL|SUMMARY): [A-Za-z]+Sanitizer:|Sanitizer: ?(?:CHECK failed|DEADLYSIGNAL)";
     let native = "c|cc|cpp|cxx|m|mm|rs|zig|h|hh|hpp|hxx|inc|inl|ipp|tcc|def|l|y";
@@ -30,7 +33,8 @@ static SANITIZER: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// A failed assertion of C, or a panic of Rust. The words "Assertion failed" alone are also those of `console.assert`.
+/// Matches a failed C assertion or a Rust panic. "Assertion failed" alone is not enough, because
+/// `console.assert` prints it too.
 static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
     let forms = [
         // glibc
@@ -52,14 +56,15 @@ pub(super) fn searched(judge: &Judge) -> Vec<String> {
     }
 }
 
-/// Whether a process has crashed. One that timed out has not.
+/// Whether a process crashed. A timeout is not a crash.
 pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2]) -> bool {
-    // A test that ends well may print any words, for example if it is about them.
+    // A test that exits successfully may print anything, such as the crash messages that it is
+    // testing.
     if output.timed_out || output.exit.success() {
         return false;
     }
     let wanted = match judge {
-        Judge::Node(node) => return is_crash_of_node(node, output.exit),
+        Judge::Node(node) => return is_node_crash(node, output.exit),
         Judge::Checks(checks) => checks.exit,
         _ => ExitRule::Any,
     };
@@ -72,21 +77,23 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
         return true;
     }
     let is_abort = is_abort(output.exit);
-    if is_abort && wanted == ExitRule::Abort || is_violent(output.exit) && wanted == ExitRule::Crash
+    if is_abort && wanted == ExitRule::Abort
+        || is_abnormal_exit(output.exit) && wanted == ExitRule::Crash
     {
         return false;
     }
     let is_tolerated = match (wanted, output.exit) {
         (ExitRule::Code(wanted), Exit::Code(code)) if wanted == code => true,
-        _ if is_doubtful_end(judge, output.exit) => !is_known_failure(judge),
+        _ if is_ambiguous_exit(judge, output.exit) => !is_known_failure(judge),
         _ => is_abort && rule == CrashRule::AbortFails,
     };
-    reports(&ASSERTION) || (is_violent(output.exit) && !is_tolerated)
+    reports(&ASSERTION) || (is_abnormal_exit(output.exit) && !is_tolerated)
 }
 
-/// Whether an exit code may be a wrapper's word for a signal as well as the program's own number. Such an end is FAIL
-/// as long as that makes the run fail, and CRASH in a test that is known to fail.
-pub fn is_doubtful_end(judge: &Judge, exit: Exit) -> bool {
+/// Whether an exit code is ambiguous: it may be a wrapper script reporting a signal, or the
+/// program's own code. Such an exit is normally FAIL, but is CRASH for a known failure, so that it
+/// fails the run either way.
+pub fn is_ambiguous_exit(judge: &Judge, exit: Exit) -> bool {
     let (Judge::Checks(checks), Exit::Code(code)) = (judge, exit) else {
         return false;
     };
@@ -100,25 +107,28 @@ fn is_known_failure(judge: &Judge) -> bool {
     matches!(judge, Judge::Checks(checks) if checks.is_known_failure)
 }
 
-/// Node's runner takes every signal for a crash, except in a terminal.
-fn is_crash_of_node(judge: &NodeJudge, exit: Exit) -> bool {
+/// Whether Node's upstream runner treats this exit as a crash: any signal or Windows exception,
+/// unless the test runs in a terminal.
+fn is_node_crash(judge: &NodeJudge, exit: Exit) -> bool {
     let template = judge.template.as_ref();
     let in_terminal = template.is_some_and(|template| template.terminal);
     !in_terminal && (matches!(exit, Exit::Signal(_)) || exit.is_exception())
 }
 
-/// Whether a process has ended by `abort`, also if it is a script that has started the one which did.
+/// Whether a process called `abort`, or is a wrapper script whose child did.
 pub fn is_abort(exit: Exit) -> bool {
     ABORTS.contains(&exit)
 }
 
-/// Whether a signal that has ended a test with this outcome is a fault. It is not if that is how the engine fails.
-pub fn is_unmeant_end(judge: &Judge, outcome: Outcome) -> bool {
+/// Whether the signal that killed a test indicates a bug, given the test's outcome. Some engines
+/// abort as their normal way of failing.
+pub fn is_unintended_signal(judge: &Judge, outcome: Outcome) -> bool {
     outcome == Outcome::Crash || judge.crash_rule() == CrashRule::V8
 }
 
-/// Whether a signal or an exception has ended a process, also if it is a script that has started the one which ended so.
-pub(super) fn is_violent(exit: Exit) -> bool {
+/// Whether a process was killed by a signal or a Windows exception, or is a wrapper script whose
+/// child was.
+pub(super) fn is_abnormal_exit(exit: Exit) -> bool {
     match exit {
         Exit::Signal(_) => true,
         Exit::Code(code) => {

@@ -1,9 +1,9 @@
-//! The unified diff between an output and the file it was compared with, which V8 calls `error_details` (V8 13.8
-//! outproc/base.py: `ExpectedOutProc._get_error_details`).
+//! The unified diff between an output and the file it was compared with, which V8 calls
+//! `error_details` (V8 13.8 outproc/base.py: `ExpectedOutProc._get_error_details`).
 //!
-//! V8 compares raw lines. Here the lines are those that the judge compares: a line that matches its template is not a
-//! difference, comments of the expected file and ignored output are left out, and line numbers agree with those in
-//! the judge's explanation.
+//! V8 diffs raw lines. This module diffs the lines that the judge compares: a line that matches its
+//! template is not a difference, comments in the expected file and ignored output are excluded, and
+//! line numbers agree with the judge's explanation.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -19,20 +19,21 @@ use crate::golden::{self, Golden};
 use crate::text::split_lines;
 use crate::{lines, node, template};
 
-/// Maximum number of lines compared on each side, starting at the first difference: bounds the time for any two
-/// texts.
+/// Maximum number of lines compared on each side, starting at the first difference. This bounds the
+/// time that a diff takes.
 const MAX_COMPARED_LINES: usize = 1000;
-/// Maximum number of characters shown of a line.
+/// Maximum number of characters shown per line.
 const SHOWN_CHARS: usize = 400;
-/// Characters of context before a difference that is far down a line.
+/// Characters of context to show before a difference late in a long line.
 const CONTEXT_CHARS: usize = 30;
 /// Lines of context around a difference.
 const CONTEXT_LINES: usize = 3;
 /// Maximum distance, in lines, between a line of output and the template line that it matches.
 const MAX_LINE_DISTANCE: usize = 32;
 
-/// How `output` differs from `expected`, the bytes of the expected file, which is shown as `file`. `None` for judges that
-/// do not compare with a file, if no line differs, and if the difference is not within what was kept of the output.
+/// Returns a diff between `output` and `expected`, the contents of the expected file, which is
+/// labelled `file`. Returns `None` if the judge does not compare with a file, if no line differs,
+/// or if the difference is in a truncated part of the output.
 pub fn difference(
     judge: &Judge,
     output: &Output,
@@ -52,7 +53,7 @@ pub fn difference(
             node_text = node::compared_text(rules, output)?;
             let wanted = decoded(node::expected_lines(expected));
             let actual = decoded(node::compared_lines(rules, &node_text));
-            Compared::by_template(wanted, actual, &|line| node::line_pattern(rules, line).ok())
+            DiffInput::by_template(wanted, actual, &|line| node::line_pattern(rules, line).ok())
         }
         Judge::Template {
             basename, rules, ..
@@ -60,7 +61,7 @@ pub fn difference(
             let wanted = decoded(template::expected_lines(expected));
             let actual =
                 decoded(split_lines(beginning).filter(|line| !template::is_ignored(line, rules)));
-            Compared::by_template(wanted, actual, &|line| {
+            DiffInput::by_template(wanted, actual, &|line| {
                 template::pattern(line, basename, rules).ok()
             })
         }
@@ -68,9 +69,9 @@ pub fn difference(
             let rules = lines::Rules::from_judge(judge)?;
             let wanted: Vec<&[u8]> = lines::expected_lines(expected, rules).collect();
             let actual = lines::actual_lines(beginning, &wanted, rules)?;
-            Compared::by_text(decoded(wanted), decoded(actual))
+            DiffInput::by_text(decoded(wanted), decoded(actual))
         }
-        Judge::GrokDump => Compared::by_text(
+        Judge::GrokDump => DiffInput::by_text(
             decoded(split_lines(expected)),
             decoded(split_lines(beginning)),
         ),
@@ -79,15 +80,16 @@ pub fn difference(
     compared.unified_unless_cut(captured, file, "<actual>")
 }
 
-/// The lines of one side, as text.
+/// The lines of one side of the diff, as text.
 type Lines<'a> = Vec<Cow<'a, str>>;
 
-/// Decodes lines lossily, because V8 takes bytes that are not UTF-8 for equal.
+/// Decodes lines lossily, because V8 treats all invalid UTF-8 sequences as equal.
 fn decoded<'a>(lines: impl IntoIterator<Item = &'a [u8]>) -> Lines<'a> {
     lines.into_iter().map(String::from_utf8_lossy).collect()
 }
 
-/// Numbers the lines, so that equal lines have equal numbers. All numbers are less than the count of lines.
+/// Assigns each line an id, such that equal lines share one. Every id is less than the number of
+/// lines.
 fn line_ids<'a>(lines: impl IntoIterator<Item = &'a Cow<'a, str>>) -> Vec<usize> {
     let mut known = HashMap::new();
     let mut ids = Vec::new();
@@ -98,7 +100,7 @@ fn line_ids<'a>(lines: impl IntoIterator<Item = &'a Cow<'a, str>>) -> Vec<usize>
     ids
 }
 
-/// Returns the difference for the first stream of a custom suite's test that has one.
+/// Returns the diff for the first stream that differs, for a test in a custom suite.
 fn golden_difference(
     checks: &Checks,
     output: &Output,
@@ -123,24 +125,24 @@ fn golden_difference(
             let lines = golden::compared_lines(text, golden.by == CompareBy::Lines);
             Vec::from_iter(lines.into_iter().map(with_bytes_shown))
         });
-        Compared::by_text(wanted, actual).unified_unless_cut(captured, file, name)
+        DiffInput::by_text(wanted, actual).unified_unless_cut(captured, file, name)
     })
 }
 
-/// The lines of both sides, with ids that are equal for lines that count as equal.
-struct Compared<'a> {
+/// The lines of both sides, with ids that are equal if the lines match.
+struct DiffInput<'a> {
     wanted: Lines<'a>,
     actual: Lines<'a>,
     wanted_ids: Vec<usize>,
     actual_ids: Vec<usize>,
-    /// Number of lines left out at the beginning of both sides.
+    /// Number of leading lines dropped from both sides.
     skipped: usize,
-    /// Whether lines were left out at the end.
+    /// Whether any trailing lines were dropped.
     cut: bool,
 }
 
-impl<'a> Compared<'a> {
-    /// Lines are equal if their texts are.
+impl<'a> DiffInput<'a> {
+    /// Compares lines literally.
     fn by_text(mut wanted: Lines<'a>, mut actual: Lines<'a>) -> Self {
         let alike = wanted
             .iter()
@@ -160,7 +162,7 @@ impl<'a> Compared<'a> {
         }
     }
 
-    /// A line is equal to the template line that it matches, to the nearest one if there are several.
+    /// Pairs each output line with the nearest template line that it matches.
     fn by_template(
         mut wanted: Lines<'a>,
         mut actual: Lines<'a>,
@@ -175,8 +177,9 @@ impl<'a> Compared<'a> {
             .take_while(|(want, line)| fits(line, want))
             .count();
         let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
-        // A diff needs to know which lines are equal, but one template line matches many texts. So each template line gets
-        // an id, and a line of output takes the id of the nearest template line that it matches. The diff compares ids.
+        // The diff algorithm needs an equality relation, but a template line matches many strings.
+        // So give each template line an id, give each output line the id of the nearest template
+        // line that it matches, and diff the ids.
         let patterns: Vec<_> = wanted.iter().map(|line| pattern(line)).collect();
         let wanted_ids = line_ids(&wanted);
         let fits = |line: &str, at: usize| {
@@ -190,7 +193,7 @@ impl<'a> Compared<'a> {
                 .flat_map(|away| [at.checked_add(away), at.checked_sub(away)])
                 .flatten();
             let found = near.find(|place| fits(line, *place));
-            // Matches no template line: gets an id of its own, above all those of the template.
+            // A line that matches no template line is given a unique id above the template's range.
             found
                 .and_then(|place| wanted_ids.get(place).copied())
                 .unwrap_or(wanted.len() + at)
@@ -212,7 +215,8 @@ impl<'a> Compared<'a> {
         file: &str,
         actual_name: &str,
     ) -> Option<String> {
-        // The lines after a cut would look as if the test had not printed them, unless the comparison ends before the cut.
+        // Lines lost to truncation would look as if the test never printed them. Produce no diff,
+        // unless the comparison stops before the truncation.
         if captured.cut() > 0 && self.actual.len() < MAX_COMPARED_LINES {
             return None;
         }
@@ -268,18 +272,18 @@ impl<'a> Compared<'a> {
             let wanted = self.wanted.get(op.old_range()).unwrap_or_default();
             let actual = self.actual.get(op.new_range()).unwrap_or_default();
             if op.tag() == DiffTag::Equal {
-                lines.extend(signed_lines(' ', actual, &[]));
+                lines.extend(prefixed_lines(' ', actual, &[]));
             } else {
-                lines.extend(signed_lines('-', wanted, actual));
-                lines.extend(signed_lines('+', actual, wanted));
+                lines.extend(prefixed_lines('-', wanted, actual));
+                lines.extend(prefixed_lines('+', actual, wanted));
             }
         }
         lines
     }
 }
 
-/// Drops the equal lines at the beginning except for the context, and the lines above the limit at the end. Returns
-/// how many it dropped at the beginning, and whether it dropped any at the end.
+/// Drops the common prefix, except for context, and any trailing lines over the limit. Returns the
+/// number of leading lines dropped, and whether any trailing lines were dropped.
 fn trim<'a>(wanted: &mut Lines<'a>, actual: &mut Lines<'a>, alike: usize) -> (usize, bool) {
     let skipped = alike.saturating_sub(CONTEXT_LINES);
     let mut cut = false;
@@ -291,9 +295,10 @@ fn trim<'a>(wanted: &mut Lines<'a>, actual: &mut Lines<'a>, alike: usize) -> (us
     (skipped, cut)
 }
 
-/// Returns lines after their sign: shortened, and without control characters, which could change the terminal's state. A
-/// line that leaves its counterpart in `others` only after its shown part begins shortly before that place.
-fn signed_lines(sign: char, lines: &[Cow<'_, str>], others: &[Cow<'_, str>]) -> Vec<String> {
+/// Prefixes each line with `sign`, truncates it, and escapes control characters, which could
+/// corrupt the terminal. If a line first differs from its counterpart in `others` beyond the
+/// visible width, it is shown from just before that point.
+fn prefixed_lines(sign: char, lines: &[Cow<'_, str>], others: &[Cow<'_, str>]) -> Vec<String> {
     let mut signed = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         let other = others.get(index).map_or("", AsRef::as_ref);

@@ -1,4 +1,5 @@
-//! Finds the assertions, errors and native stacks in what a test has printed, by the patterns of conf/reasons.toml.
+//! Finds assertion failures, errors and native stack traces in a test's output, using the patterns
+//! in conf/reasons.toml.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -43,7 +44,7 @@ fn constant_patterns(patterns: &[String]) -> Vec<Regex> {
 
 #[expect(clippy::expect_used, reason = "the tests compile every pattern")]
 pub(super) fn constant_pattern(pattern: &str) -> Regex {
-    // Without Unicode's classes, the patterns compile ten times faster.
+    // The patterns compile ten times faster without Unicode character classes.
     compile(pattern, false).expect("a constant pattern")
 }
 
@@ -55,27 +56,28 @@ fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
         .build()
 }
 
-/// The list in conf/reasons.toml by which a report was found.
+/// Which list of patterns matched. All lists except `Custom` are in conf/reasons.toml.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Native code has ended the process.
+    /// A fatal error in native code.
     Native,
-    /// A shell has reported an error that the test did not catch.
+    /// An uncaught error, reported by the shell.
     Uncaught,
-    /// An error is the last thing on its stream. The test may have caught it, and failed later on the other stream.
+    /// An error at the very end of a stream. The test may have caught it, and failed later on the
+    /// other stream.
     Printed,
-    /// An assertion has failed, and the test has gone on.
+    /// A non-fatal assertion failure.
     Continuing,
-    /// A pattern of the test's suite or host has matched.
-    Own,
+    /// A match for a custom pattern from the test's suite or host.
+    Custom,
 }
 
-/// An assertion or an error in a text.
+/// An assertion failure or error found in a test's output.
 pub(super) struct ErrorReport<'t> {
     pub(super) kind: Kind,
-    /// The text in which it was found.
+    /// The output that was searched.
     pub(super) text: &'t [u8],
-    /// The match, perhaps with the groups `message`, `file` and `line`.
+    /// The match, with the optional groups `message`, `file` and `line`.
     pub(super) groups: Captures<'t>,
 }
 
@@ -88,21 +90,22 @@ impl<'t> ErrorReport<'t> {
         self.groups.name("message").unwrap_or_else(|| self.whole())
     }
 
-    /// Returns the message with one blank in the place of each run of white space.
+    /// Returns the message with each run of whitespace collapsed to one space.
     pub(super) fn message_on_one_line(&self) -> String {
         let message = String::from_utf8_lossy(self.message().as_bytes());
         let words: Vec<&str> = message.split_whitespace().collect();
         words.join(" ")
     }
 
-    /// Whether these words are printed before it, as those of another error. The built-in shell prints one error twice.
+    /// Whether `words` appears earlier in the output as part of a different error. A repetition of
+    /// this same error is ignored, because the built-in shell prints errors twice.
     pub(super) fn comes_after(&self, words: &str) -> bool {
         let before = String::from_utf8_lossy(&self.text[..self.whole().start()]);
         before.contains(words) && !self.message_on_one_line().contains(words)
     }
 
-    /// Whether this is a further error after `earlier`. d8 repeats an error, or its stacks, below the `^` that points into
-    /// the source.
+    /// Whether this is a distinct error that comes after `earlier`. Repetitions are not distinct:
+    /// d8 prints an error, or its stack trace, again below the caret line.
     fn follows(&self, earlier: &Self) -> bool {
         let start = self.whole().start();
         let is_below_caret = self.text[..start].trim_ascii_end().ends_with(b"^");
@@ -112,15 +115,15 @@ impl<'t> ErrorReport<'t> {
         start >= earlier.whole().end() && !is_repetition
     }
 
-    /// Whether nothing but its stack and the like comes after the line on which it ends.
-    fn ends_its_text(&self) -> bool {
+    /// Whether this error is followed only by its stack trace and other epilogue lines.
+    fn is_last_in_stream(&self) -> bool {
         let rest = &self.text[self.whole().end()..];
         let mut lines = rest.split(|byte| *byte == b'\n').skip(1);
         lines.all(|line| PATTERNS.epilogue.is_match(line))
     }
 
-    /// Returns the last error that begins within this one. The pattern of a message of several lines cannot tell its
-    /// further lines from an error that follows one without a stack.
+    /// Returns the last error that starts inside this one. A pattern for multi-line messages cannot
+    /// distinguish continuation lines from a second error that follows one without a stack trace.
     pub(super) fn innermost(mut self) -> Self {
         while self.kind == Kind::Printed {
             let next = self.whole().start() + 1;
@@ -134,7 +137,7 @@ impl<'t> ErrorReport<'t> {
     }
 }
 
-/// Returns the reports that have a message, pattern by pattern.
+/// Returns the reports that have a message, grouped in the order of `patterns`.
 fn find_all<'t>(kind: Kind, patterns: &[Regex], text: &'t [u8]) -> Vec<ErrorReport<'t>> {
     let mut reports = Vec::new();
     for pattern in patterns {
@@ -148,24 +151,25 @@ fn find_all<'t>(kind: Kind, patterns: &[Regex], text: &'t [u8]) -> Vec<ErrorRepo
     reports
 }
 
-/// Returns the last report of native code in a text.
+/// Returns the last error from native code in `text`.
 pub(super) fn last_native(text: &[u8]) -> Option<ErrorReport<'_>> {
     last_of(find_all(Kind::Native, &PATTERNS.native, text))
 }
 
-/// Returns the error that ended a process, if one of its streams has it.
+/// Returns the error that terminated the process, if the stream `text` contains it.
 pub(super) fn ending(text: &[u8], exit: Exit) -> Option<ErrorReport<'_>> {
     let mut reports = find_all(Kind::Native, &PATTERNS.native, text);
-    // The error of a script explains no signal: the test has handled the error, and gone on.
+    // A script error cannot explain a signal: the test must have handled it and continued.
     if matches!(exit, Exit::Code(_)) {
         reports.extend(find_all(Kind::Uncaught, &PATTERNS.uncaught, text));
         let printed = last_of(find_all(Kind::Printed, &PATTERNS.printed, text));
-        reports.extend(printed.filter(ErrorReport::ends_its_text));
+        reports.extend(printed.filter(ErrorReport::is_last_in_stream));
     }
     last_of(reports)
 }
 
-/// Returns the report that comes last in its text. Of those that overlap, the first in the list counts.
+/// Returns the report that appears last in the output. If reports overlap, the first in the list
+/// wins.
 fn last_of(reports: Vec<ErrorReport<'_>>) -> Option<ErrorReport<'_>> {
     let mut last = None;
     for report in reports {
@@ -176,33 +180,34 @@ fn last_of(reports: Vec<ErrorReport<'_>>) -> Option<ErrorReport<'_>> {
     last
 }
 
-/// Returns the assertions after which the test went on, in the order of the text.
+/// Returns the non-fatal assertion failures, in output order.
 pub(super) fn continuing(text: &[u8]) -> Vec<ErrorReport<'_>> {
     let mut reports = find_all(Kind::Continuing, &PATTERNS.continuing, text);
     reports.sort_by_key(|report| report.whole().start());
     reports
 }
 
-/// Returns the matches of [`own_patterns`], pattern by pattern.
-pub(super) fn own<'t>(patterns: &[Regex], text: &'t [u8]) -> Vec<ErrorReport<'t>> {
-    find_all(Kind::Own, patterns, text)
+/// Returns the matches of [`custom_patterns`], grouped in the order of `patterns`.
+pub(super) fn custom<'t>(patterns: &[Regex], text: &'t [u8]) -> Vec<ErrorReport<'t>> {
+    find_all(Kind::Custom, patterns, text)
 }
 
-/// Returns the patterns of the test's suite or host, which were checked when they were read.
-pub(super) fn own_patterns(case: &TestCase) -> Vec<Regex> {
+/// Compiles the custom patterns of the test's suite or host. They were validated when the
+/// configuration was loaded.
+pub(super) fn custom_patterns(case: &TestCase) -> Vec<Regex> {
     let mut patterns = Vec::new();
     for text in &case.reason_patterns {
         match compile(text, true) {
             Ok(pattern) => patterns.push(pattern),
-            Err(error) => log::debug!("a pattern for reasons is ignored: {error}"),
+            Err(error) => log::debug!("ignoring an invalid reason pattern: {error}"),
         }
     }
     patterns
 }
 
-/// Returns each line of a file that a text names, in the order of the text.
+/// Returns the line numbers of `file` that `text` mentions, in order of appearance.
 pub(super) fn lines_of_file(file: &str, text: &[u8]) -> Vec<usize> {
-    // The stacks of mjsunit have `a.js 12:1`.
+    // mjsunit's stack traces use the form `a.js 12:1`.
     static LINE: LazyLock<Regex> =
         LazyLock::new(|| constant_pattern(r"\A(?::([0-9]+)| ([0-9]+):)"));
     let text = String::from_utf8_lossy(text).replace('\\', "/");
@@ -220,8 +225,8 @@ pub(super) fn lines_of_file(file: &str, text: &[u8]) -> Vec<usize> {
     lines
 }
 
-/// Returns the frames of the native stacks in a text, if it has any that say where a crash happened. Each may have the
-/// groups `function`, `file` and `line`.
+/// Returns the native stack frames in `text`, provided that at least one is informative. Each has
+/// the optional groups `function`, `file` and `line`.
 pub(super) fn frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
     for pattern in &PATTERNS.frames {
         let frames: Vec<_> = pattern.captures_iter(text).collect();
@@ -232,7 +237,7 @@ pub(super) fn frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
     None
 }
 
-/// Returns the groups of a line that is a frame, as [`frames`] does.
+/// Parses a single line as a stack frame, with the same groups as [`frames`].
 pub(super) fn frame(line: &[u8]) -> Option<Captures<'_>> {
     PATTERNS
         .frames
@@ -240,7 +245,7 @@ pub(super) fn frame(line: &[u8]) -> Option<Captures<'_>> {
         .find_map(|pattern| pattern.captures(line))
 }
 
-/// Whether the function of a frame is known, and does more than deliver or report a crash.
+/// Whether a frame's function is known, and is not just part of raising or reporting the crash.
 pub(super) fn is_informative(frame: &Captures<'_>) -> bool {
     let function = frame.name("function");
     function.is_some_and(|name| !PATTERNS.uninformative.is_match(name.as_bytes()))
@@ -251,7 +256,8 @@ pub(super) fn group<'t>(found: &Captures<'t>, name: &str) -> Option<&'t str> {
     std::str::from_utf8(found.name(name)?.as_bytes()).ok()
 }
 
-/// Replaces each CR LF, with which programs on Windows end their lines, by LF. Removes colours, which Deno also writes to a pipe.
+/// Normalises Windows line endings to LF, and strips colour codes, which Deno writes even to a
+/// pipe.
 pub(super) fn as_plain_text(text: &[u8]) -> Cow<'_, [u8]> {
     static UNWANTED: LazyLock<Regex> = LazyLock::new(|| constant_pattern(r"\r(\n)|\x1b\[[0-9;]*m"));
     UNWANTED.replace_all(text, b"$1")

@@ -1,4 +1,5 @@
-//! test262: the exception that d8 reports on stdout (V8 9.2 and 13.8 `outproc/test262.py`).
+//! Judges test262 tests by the exception that d8 prints to stdout (V8 9.2 and 13.8
+//! `outproc/test262.py`).
 
 use std::sync::LazyLock;
 
@@ -10,7 +11,8 @@ use crate::printed::{CheckResult, Printed};
 use crate::search::First;
 use crate::text::{constant_regex, quoted_or_nothing};
 
-/// `somefile:somelinenumber: someerror[: sometext]`; the file may begin with a drive letter.
+/// Matches d8's report of an uncaught error: `FILE:LINE: ERROR[: TEXT]`. The file may begin with a
+/// drive letter.
 pub(super) static REPORT: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^(?:[0-9A-Za-z_]:)?[^:]*:[0-9]+: ([^: ]+?)($|: )"));
 
@@ -19,8 +21,8 @@ pub(super) const COMPLETE: &str = "Test262:AsyncTestComplete";
 /// What the harness prints when a test fails.
 pub(super) const FAILED: &str = "FAILED!";
 
-/// Why the output is wrong. `None` if it shows exactly the expected exception (or, if none is expected, a normal end)
-/// and, with `must_complete`, reports that the test is complete.
+/// Returns the failure reason, or `None` if the output shows exactly the expected exception (or a
+/// normal exit, if none is expected). With `must_complete`, the test must also report completion.
 pub(super) fn failure(
     exit: Exit,
     stdout: &Printed<'_>,
@@ -49,19 +51,21 @@ pub(super) fn failure(
     if let Some(why) = exit_failure(exit) {
         return Ok(Some(why));
     }
-    if stdout.says(FAILED)? {
+    if stdout.contains(FAILED)? {
         return Ok(Some(format!("the output says {FAILED}")));
     }
-    if must_complete && !stdout.says(COMPLETE)? {
+    if must_complete && !stdout.contains(COMPLETE)? {
         return Ok(Some(format!("the output lacks {COMPLETE}")));
     }
     Ok(None)
 }
 
-/// Returns the name of the harness file that caused a reported error without any part of the test in it.
+/// Returns the name of the harness file that caused the reported error, if the test itself was not
+/// involved.
 ///
-/// A sound harness throws too, when the test calls it. Such an error has the test in its stack, or it has no stack, as a
-/// `Test262Error`. Without a stack, only a `SyntaxError` is known to be the harness's own: it comes from the parser.
+/// A working harness also throws when the test calls it. Such an error either has the test in its
+/// stack trace, or has no trace, like `Test262Error`. Without a trace, only a `SyntaxError` can be
+/// attributed to the harness, because it comes from the parser.
 fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
     let report = captures.get_match();
     let kind = captures.get(1)?;
@@ -71,14 +75,16 @@ fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
         .filter(|line| line.starts_with("    at "))
         .peekable();
     let is_known = frames.peek().is_some() || kind.as_str() == "SyntaxError";
-    // The outermost frame is that of a script, unless the stack is cut or the code was called back.
+    // The harness was still loading if the outermost frame is one of its top-level scripts. That
+    // frame can also be a function, if the trace is truncated or the code ran as a callback.
     let is_loading = |frame: &str| {
         harness_file(frame).is_some() && (!frame.ends_with(')') || frame.contains("<eval>"))
     };
     (is_known && frames.last().is_none_or(is_loading)).then_some(file)
 }
 
-/// Returns the name of the file in `PATH:LINE` if it is part of test262's harness or of V8's additions to it.
+/// Returns the name of the file in `PATH:LINE` if it is part of test262's harness or of V8's
+/// additions to it.
 fn harness_file(place: &str) -> Option<&str> {
     let (file, _) = place.rsplit_once("test262/")?.1.split_once(':')?;
     file.strip_prefix("data/harness/")

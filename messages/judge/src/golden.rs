@@ -1,4 +1,5 @@
-//! Compares a stream of a custom suite's test with its expected text, after the suite's replacements.
+//! Compares a test's stdout or stderr with its expected output, after applying the custom suite's
+//! replacements.
 
 use std::borrow::Cow;
 
@@ -11,7 +12,8 @@ use crate::printed::{CheckResult, Printed};
 use crate::search::MAX_COMPILED_BYTES;
 use crate::text::{rstrip, split_lines, with_any_line_end};
 
-/// The most bytes that replacements may add to a stream. Each match may become a long text.
+/// The maximum number of bytes that replacements may add to a stream. Each match may expand to a
+/// long string.
 const MAX_GROWTH: usize = 16 << 20;
 
 /// Why the replacements cannot be applied to a stream.
@@ -20,12 +22,12 @@ pub enum ReplaceError {
     /// A pattern is malformed or too large.
     #[error("cannot use the pattern of a replacement: {0}")]
     Pattern(#[from] regex::Error),
-    /// The stream grows too much.
+    /// The replacements exceed the growth limit.
     #[error("the replacements add more than {} MiB to the output", MAX_GROWTH >> 20)]
     Growth,
 }
 
-/// The text that one stream must have.
+/// The expected contents of one stream.
 #[derive(Clone, Copy)]
 pub(super) struct Golden<'a> {
     pub(super) text: &'a [u8],
@@ -34,7 +36,8 @@ pub(super) struct Golden<'a> {
 }
 
 impl<'a> Golden<'a> {
-    /// Returns what this stream is compared with, if it is. `file` has the bytes of the expected file.
+    /// Returns the expected contents of `stream`, or `None` if it is not compared. `file` is the
+    /// contents of the expected file.
     pub(super) fn new(checks: &'a Checks, file: &'a [u8], stream: Stream) -> Option<Self> {
         let (text, by) = match checks.compare {
             Some(compare) if compare.stream == stream => (file, compare.by),
@@ -43,7 +46,7 @@ impl<'a> Golden<'a> {
         Some(Self { text, by, stream })
     }
 
-    /// Returns a reader that compares the lines of the stream with those of the text.
+    /// Returns a reader that compares the stream's lines with the expected ones.
     pub(super) fn reader(self) -> LineReader<'a> {
         let by_line = self.by == CompareBy::Lines;
         let ends = if by_line {
@@ -55,7 +58,7 @@ impl<'a> Golden<'a> {
         LineReader::new(Box::new(lines), ends, self.text)
     }
 
-    /// Returns how the stream differs from the text, if it does.
+    /// Describes how the stream differs from the expected contents, if it does.
     pub(super) fn failure(self, checks: &Checks, printed: &Printed<'_>) -> CheckResult {
         if let Some(watched) = printed.watched()
             && !checks.compares_whole_text()
@@ -73,10 +76,10 @@ impl<'a> Golden<'a> {
     }
 }
 
-/// Returns a stream as it is compared: after these replacements.
+/// Applies `replacements` to a stream, in order.
 ///
 /// # Errors
-/// [`ReplaceError`]
+/// [`ReplaceError`] if a pattern is invalid, or if the stream grows too much.
 pub fn replace<'a>(
     replacements: &[Replacement],
     stream: &'a [u8],
@@ -93,7 +96,7 @@ pub fn replace<'a>(
     Ok(text)
 }
 
-/// As [`Regex::replace_all`], but gives up once the result has more than `limit` bytes.
+/// Like [`Regex::replace_all`], but fails once the result exceeds `limit` bytes.
 fn replace_all(
     regex: &Regex,
     text: &[u8],
@@ -119,7 +122,7 @@ fn replace_all(
 struct ExpectedLines<'a> {
     comparison: Comparison<'a>,
     by_line: bool,
-    /// The number of empty lines that may be the last ones, which do not count by line.
+    /// The number of pending empty lines. Trailing empty lines are ignored when comparing by line.
     empty: usize,
 }
 
@@ -150,7 +153,7 @@ impl LineJudge for ExpectedLines<'_> {
             self.empty += 1;
             return;
         }
-        // Empty lines count only if another line follows them, which is known now.
+        // The pending empty lines turned out not to be trailing, so compare them now.
         while self.empty > 0 && !self.comparison.differs() {
             self.empty -= 1;
             self.compare(b"");
@@ -163,7 +166,7 @@ impl LineJudge for ExpectedLines<'_> {
     }
 }
 
-/// The lines of a text that are compared.
+/// Splits `text` into the lines that are compared.
 pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
     if !by_line {
         return text.split(|byte| *byte == b'\n').collect();

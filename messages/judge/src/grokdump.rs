@@ -1,7 +1,7 @@
-//! mkgrokdump: the output must equal `tools/v8heapconst.py` (V8 9.2 `outproc/mkgrokdump.py`) or, once that file was
-//! gone, be plausible (V8 11.7).
+//! The judge for mkgrokdump. The output must equal `tools/v8heapconst.py` (V8 9.2
+//! `outproc/mkgrokdump.py`) or, in versions without that file, pass a plausibility check (V8 11.7).
 
-use crate::line_reader::{Comparison, LineJudge, WHOLE};
+use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::{CheckResult, Printed};
 use crate::text::{quoted, same_text, split_lines};
 
@@ -10,7 +10,7 @@ pub(super) struct DumpLines<'a>(Comparison<'a>);
 
 impl<'a> DumpLines<'a> {
     pub(super) fn new(expected: &'a [u8]) -> Self {
-        Self(Comparison::new(WHOLE, split_lines(expected)))
+        Self(Comparison::new(OUTPUT_LABEL, split_lines(expected)))
     }
 }
 
@@ -24,17 +24,17 @@ impl LineJudge for DumpLines<'_> {
     }
 }
 
-/// What an output reveals about the build that printed it.
+/// Markers in the output that identify the kind of build.
 pub(super) const SHIPPING: &str = "generated from a shipping build";
 pub(super) const NON_SHIPPING: &str = "generated from a non-shipping build";
 
-/// The first difference. `None` if the outputs are equal or the build is not a shipping build. The exit code does not
-/// count.
+/// Returns the first difference, or `None` if the outputs are equal or this is not a shipping
+/// build. The exit code is ignored.
 pub(super) fn failure(stdout: &Printed<'_>, difference: Option<String>) -> CheckResult {
-    if difference.is_none() || stdout.says(NON_SHIPPING)? {
+    if difference.is_none() || stdout.contains(NON_SHIPPING)? {
         return Ok(None);
     }
-    if stdout.says(SHIPPING)? {
+    if stdout.contains(SHIPPING)? {
         return Ok(difference);
     }
     Ok(Some(
@@ -45,7 +45,7 @@ pub(super) fn failure(stdout: &Printed<'_>, difference: Option<String>) -> Check
 /// The minimum number of lines of a plausible output.
 const MIN_LINES: usize = 300;
 
-/// Texts that a plausible output contains.
+/// Strings that a plausible output must contain.
 pub(super) const REQUIRED_TEXTS: [&str; 9] = [
     "INSTANCE_TYPES = {",
     "HEAP_NUMBER_TYPE",
@@ -58,7 +58,7 @@ pub(super) const REQUIRED_TEXTS: [&str; 9] = [
     "INTERPRETED",
 ];
 
-/// Counts the lines of a plausible output.
+/// Counts the lines of the output, to check that there are at least [`MIN_LINES`].
 #[derive(Default)]
 pub(super) struct LineCount(usize);
 
@@ -70,14 +70,14 @@ impl LineJudge for LineCount {
     fn finish(self: Box<Self>) -> CheckResult {
         let Self(lines) = *self;
         Ok((lines < MIN_LINES)
-            .then(|| format!("the output has {lines} lines, expected {MIN_LINES} at least")))
+            .then(|| format!("the output has {lines} lines, expected at least {MIN_LINES}")))
     }
 }
 
-/// The first of the required texts that the output lacks.
+/// Reports the first required string that is missing from the output.
 pub(super) fn missing(stdout: &Printed<'_>) -> CheckResult {
     for text in REQUIRED_TEXTS {
-        if !stdout.says(text)? {
+        if !stdout.contains(text)? {
             return Ok(Some(format!("the output lacks {}", quoted(text))));
         }
     }
@@ -101,17 +101,17 @@ mod tests {
             )
             .why
         };
-        let names = REQUIRED_TEXTS.join("\n");
+        let required = REQUIRED_TEXTS.join("\n");
         assert_eq!(
-            why(&format!("{names}{}", "\nx".repeat(MIN_LINES))),
+            why(&format!("{required}{}", "\nx".repeat(MIN_LINES))),
             None,
             "whatever the exit code"
         );
         assert_eq!(
-            why(&names).unwrap(),
-            "the output has 9 lines, expected 300 at least"
+            why(&required).unwrap(),
+            "the output has 9 lines, expected at least 300"
         );
-        let without = names.replace("TrueValue", "");
+        let without = required.replace("TrueValue", "");
         assert_eq!(
             why(&format!("{without}{}", "\nx".repeat(MIN_LINES))).unwrap(),
             "the output lacks \"TrueValue\""

@@ -1,4 +1,5 @@
-//! Makes the [`Failure`] of a test from its output. docs/reference/failure-reasons.md states the rules for users.
+//! Derives a test's [`Failure`] from its output, so that two failures can be compared. The rules
+//! are documented in docs/reference/failure-reasons.md.
 
 use std::sync::LazyLock;
 
@@ -11,23 +12,24 @@ use flotilla_messages::{
 use regex::Regex;
 use regex::bytes::Captures;
 
-use crate::crash::is_violent;
+use crate::crash::is_abnormal_exit;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
 use crate::reason::{hunks, own_line, without_scratch_paths};
 use crate::text::constant_regex;
 
-/// The number of lines at the end of a stream that stand for a failure without a message.
+/// The number of trailing lines that identify a failure with no recognised message.
 const LAST_LINES: usize = 10;
-/// The number of named functions that stand for a crash, and the most frames in which they are looked for.
+/// The number of named functions that identify a crash, and the maximum number of frames to search
+/// for them.
 const TOP_FUNCTIONS: usize = 3;
 const MAX_FRAMES: usize = 8;
-/// How a debugger names a function without a symbol.
+/// What a debugger prints for a function without a symbol.
 const UNNAMED: &str = "??";
-/// The end of a text that was too long for a reason or for a difference.
+/// Marks truncated text in a reason or a diff.
 const ELLIPSIS: &str = "...";
 
-/// A frame of a script's stack, with the group `place` if it has a file and a line.
+/// Matches a JavaScript stack frame. The `place` group captures its file and line, if any.
 static SCRIPT_FRAME: LazyLock<Regex> = LazyLock::new(|| {
     let place = r"(?<place>[^\s(]+?:[0-9]+)(?::[0-9]+)?";
     constant_regex(&format!(
@@ -35,7 +37,7 @@ static SCRIPT_FRAME: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// A blank line, a frame of a native stack, or the last words of Node.js.
+/// Matches a blank line, a native stack frame, or a trailer that Node.js prints after an error.
 static FILLER: LazyLock<Regex> = LazyLock::new(|| {
     let frame = r"^\s*(?:#[0-9]+ +|[0-9]+: )0x|\[0x[0-9a-f]+\]$";
     constant_regex(&format!(
@@ -43,13 +45,14 @@ static FILLER: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// A line that speaks of a failure, in no format that is known.
-static COMPLAINT: LazyLock<Regex> =
+/// Matches a line that appears to report a failure, in any format.
+static FAILURE_LINE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?i)\bnot ok\b|fail|error|fatal|mismatch|^SUMMARY: "));
 
-/// Returns the failure of an attempt; `None` if the test passed or skipped itself.
+/// Identifies the failure of an attempt. Returns `None` if the test passed or skipped itself.
 ///
-/// The outcome must have been unexpected. Reports have neither the output nor the reason of an expected failure.
+/// The outcome must have been unexpected, because reports omit the output and reason of a known
+/// failure.
 pub fn identify(report: &TestReport, masks: &Masks) -> Option<Failure> {
     if !report.verdict().is_failure() {
         return None;
@@ -72,7 +75,7 @@ pub fn identify(report: &TestReport, masks: &Masks) -> Option<Failure> {
     })
 }
 
-/// Returns the failure of a run of `case` that did not pass. It is [`identify`] for executors, which have no report.
+/// Like [`identify`], for executors, which have no report. `run` must not have passed.
 pub fn identify_run(case: &TestCase, run: &JudgedRun, masks: &Masks) -> Failure {
     let reason = run.judgement.why.clone().unwrap_or_default();
     Failure {
@@ -93,7 +96,7 @@ fn symptoms(
     if let Some(subtests) = &output.subtests
         && subtests.process == Outcome::Pass
     {
-        return of_subtests(subtests, masks);
+        return subtest_symptoms(subtests, masks);
     }
     let mut reader = Reader {
         case,
@@ -102,7 +105,7 @@ fn symptoms(
         explanation: Some(Reason::parse(reason).message),
         symptoms: Symptoms::default(),
     };
-    reader.symptoms.is_crash = !output.timed_out && is_violent(output.exit);
+    reader.symptoms.is_crash = !output.timed_out && is_abnormal_exit(output.exit);
 
     let mut streams = Vec::new();
     for (stream, captured) in [
@@ -110,7 +113,7 @@ fn symptoms(
         (Stream::Stdout, &output.stdout),
     ] {
         if is_compared(case, stream) {
-            // The difference may be in any line, so the end of the stream cannot stand for the rest.
+            // The difference may be on any line, so a truncated stream cannot identify the failure.
             reader.symptoms.is_partial |= captured.cut() > 0 && !reader.symptoms.is_crash;
             if let Some(difference) = difference {
                 reader.read_difference(difference, captured);
@@ -131,15 +134,15 @@ fn symptoms(
     reader.finish()
 }
 
-/// Returns the symptoms of a file that has failed by its subtests: which are not as expected, and how.
-fn of_subtests(subtests: &Subtests, masks: &Masks) -> Symptoms {
+/// Returns the symptoms of a file whose subtests failed: which results are unexpected, and how.
+fn subtest_symptoms(subtests: &Subtests, masks: &Masks) -> Symptoms {
     let mut messages = subtests.missing.clone();
     for result in subtests.unexpected() {
         messages.push(format!("{} is {}", result.label(), result.status));
     }
-    // Subtests may be created asynchronously, in any order.
+    // Subtests may be created asynchronously, in any order, so sort them for comparison.
     messages.sort_unstable();
-    // An error that comes earlier is another one.
+    // The same error after a different number of subtests is a different failure.
     if !subtests.is_complete() {
         messages.push(format!("after {} subtests", subtests.named().count()));
     }
@@ -161,18 +164,19 @@ struct Reader<'a> {
     case: &'a TestCase,
     exit: Exit,
     masks: &'a Masks,
-    /// The message of the failure's reason, until its source is found in the output. What is left is the judge's own.
+    /// The message from the failure's reason. Cleared once it is found in the output, so anything
+    /// left was written by the judge.
     explanation: Option<String>,
     symptoms: Symptoms,
 }
 
 impl Reader<'_> {
-    /// Reads how a stream differs from the expected file. Lines that are as expected do not count.
+    /// Reads the diff between a stream and the expected file, ignoring context lines.
     fn read_difference(&mut self, difference: &str, stream: &Captured) {
         for line in hunks(difference).filter(|line| !line.starts_with(' ')) {
             self.symptoms.messages.push(self.masks.apply(line));
         }
-        // A long difference is shortened, and only the stream itself has what was left out.
+        // A long diff is truncated, so the omitted text is only available from the stream itself.
         if hunks(difference).any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[...")) {
             let lines = stream.text();
             let masked = lines.lines().map(|line| self.masks.apply(line));
@@ -187,7 +191,7 @@ impl Reader<'_> {
         let texts: Vec<Vec<u8>> = streams.iter().map(|stream| kept_end(stream)).collect();
         let mut endings = Vec::new();
         for text in &texts {
-            // If the process ended well, no error has ended it.
+            // A process that exited successfully was not terminated by an error.
             endings.push(error_report::ending(text, self.exit).filter(|_| !self.exit.success()));
         }
         let is_end_known = endings
@@ -209,7 +213,8 @@ impl Reader<'_> {
                     self.read_ending(ending);
                     ending.whole().start()
                 }
-                // The rest of the output is what the test printed on its way to the error.
+                // The other stream has the fatal error, so this stream is just ordinary test
+                // output.
                 _ if is_end_known => text.len(),
                 _ => {
                     last_lines.extend(self.read_last_lines(stream, text));
@@ -217,79 +222,88 @@ impl Reader<'_> {
                 }
             };
             self.read_places(&text[first_assertion.map_or(start, |first| first.min(start))..]);
-            // Further assertions may have failed in the part that was cut.
+            // More assertions may have failed in the truncated part.
             if stream.cut() > 0 {
                 let has_assertions = !error_report::continuing(&stream.bytes).is_empty();
                 self.symptoms.is_partial |= has_assertions;
             }
         }
-        // These are compared even if an error explains the failure, since the test may have caught that error.
-        let complaints = last_lines.iter().filter(|line| COMPLAINT.is_match(line));
+        // Compare these lines even if an error explains the failure, because the test may have
+        // caught that error.
+        let failure_lines = last_lines.iter().filter(|line| FAILURE_LINE.is_match(line));
         if self.symptoms.is_explained {
-            self.symptoms.messages.extend(complaints.cloned());
+            self.symptoms.messages.extend(failure_lines.cloned());
         }
         self.symptoms.last_lines = last_lines;
     }
 
-    /// Reads each assertion after which the test went on, so that a second one makes another failure. Returns the
-    /// offset of the first.
+    /// Reads every non-fatal assertion failure, so that an additional one changes the failure's
+    /// identity. Returns the offset of the first.
     fn read_assertions(&mut self, text: &[u8]) -> Option<usize> {
-        let mut reports = error_report::own(&error_report::own_patterns(self.case), text);
+        let mut reports = error_report::custom(&error_report::custom_patterns(self.case), text);
         reports.extend(error_report::continuing(text));
         for report in &reports {
             self.read_message(report, report.message().as_bytes());
         }
         let first = reports.iter().map(|report| report.whole().start()).min()?;
-        // The patterns leave out details, such as the name of a subtest.
+        // The patterns omit details, such as the name of a subtest, so keep all output from the
+        // first assertion onwards as hints.
         let rest = masked_lines(&text[first..], self.masks);
         self.symptoms.hints.extend(rest);
         self.symptoms.is_explained |= !self.symptoms.is_crash;
         Some(first)
     }
 
-    /// Reads the error that ended the test.
+    /// Reads the error that terminated the test.
     fn read_ending(&mut self, ending: &ErrorReport<'_>) {
         let text = ending.text;
         if ending.kind != Kind::Native {
-            // The values that were compared may follow the stack, as the properties of an error do in Node.js.
+            // Read to the end of the stream, because the asserted values may follow the stack
+            // trace, as an error's properties do in Node.js.
             self.read_message(ending, &text[ending.message().start()..]);
             self.symptoms.is_explained = true;
-            // If a script has failed after native code, as a test does after its child, both belong to the failure.
+            // If a script fails after a native error, such as a crash in its child process, both
+            // are part of the failure.
             if let Some(native) = error_report::last_native(text) {
                 self.symptoms.hints.push(native.message_on_one_line());
             }
             return;
         }
         if is_sanitizer(ending) {
-            // The message names only a kind of fault, such as `heap-use-after-free`.
+            // The message only gives the kind of bug, such as `heap-use-after-free`, so treat this
+            // as a crash that must be identified by its frames.
             self.read_message(ending, ending.message().as_bytes());
             self.symptoms.is_crash = true;
-            // So the named frames around an unnamed one are those of many different faults.
+            // If a frame is unnamed, the named frames around it could belong to many different
+            // bugs, so discard them all.
             if self.symptoms.frames.contains(&None) {
                 self.symptoms.frames.clear();
             }
         } else {
             self.read_message(ending, ending.whole().as_bytes());
-            // Thousands of checks in a release build print the same words, so without a place only the stack tells them apart.
+            // In a release build, thousands of checks print the same message. Without a location,
+            // only the stack distinguishes them.
             let names_file = group(&ending.groups, "file").is_some_and(|file| !file.is_empty());
             let after = &text[ending.whole().start()..];
             let is_located = names_file || own_line(self.case, after).is_some();
             self.symptoms.is_explained |= is_located;
             self.symptoms.is_crash |= !is_located;
-            // All aborts of one kind, such as those for lack of memory, end in the same functions. Their callers differ.
+            // Aborts of one kind, such as out-of-memory, share their top frames and differ only in
+            // their callers, so keep every frame as a hint.
             if !is_located {
                 let frames = error_report::frames(text).unwrap_or_default();
                 let names = frames.iter().filter_map(function_name);
                 self.symptoms.hints.extend(names.map(String::from));
             }
         }
-        // Registers and memory follow, which differ in each run, but so may the complaint of a parent process.
+        // The output after the error is mostly register and memory dumps, which vary between runs.
+        // Keep only the lines that look like failures, such as an error from a parent process.
         let rest = masked_lines(&text[ending.whole().end()..], self.masks);
-        let complaints = rest.into_iter().filter(|line| COMPLAINT.is_match(line));
-        self.symptoms.hints.extend(complaints);
+        let failure_lines = rest.into_iter().filter(|line| FAILURE_LINE.is_match(line));
+        self.symptoms.hints.extend(failure_lines);
     }
 
-    /// Adds `text` to the messages, as that of `report`.
+    /// Adds `text` to the messages as the message of `report`.
     fn read_message(&mut self, report: &ErrorReport<'_>, text: &[u8]) {
         let lines = masked_lines(text, self.masks);
         self.symptoms.messages.extend(lines);
@@ -301,46 +315,48 @@ impl Reader<'_> {
     /// Returns the last lines of a stream that does not end with an error.
     fn read_last_lines(&mut self, stream: &Captured, text: &[u8]) -> Vec<String> {
         let text = String::from_utf8_lossy(text);
-        let lines: Vec<&str> = text.lines().filter(|line| is_telling(line)).collect();
+        let lines: Vec<&str> = text.lines().filter(|line| is_significant(line)).collect();
         let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
-        // A test may report a failed check, and then many that pass.
-        for line in earlier.iter().filter(|line| COMPLAINT.is_match(line)) {
+        // A failed check may be followed by many that pass, so keep earlier failure lines as hints.
+        for line in earlier.iter().filter(|line| FAILURE_LINE.is_match(line)) {
             self.symptoms.hints.push(self.masks.apply(line));
         }
         if stream.cut() > 0 {
             let beginning = String::from_utf8_lossy(stream.parts().0);
-            self.symptoms.is_partial |= last.len() < LAST_LINES || COMPLAINT.is_match(&beginning);
+            self.symptoms.is_partial |=
+                last.len() < LAST_LINES || FAILURE_LINE.is_match(&beginning);
         }
         last.iter().map(|line| self.masks.apply(line)).collect()
     }
 
-    /// Reads the lines of the test that a text names.
+    /// Records the source locations that `text` mentions.
     fn read_places(&mut self, text: &[u8]) {
         let lossy = String::from_utf8_lossy(text);
         let Some(file) = self.case.source_file() else {
-            // The test is compiled into its program. Another line may be another assertion of the test, or the same
-            // one in a file that was edited.
+            // The test is compiled into its binary. A different line number may mean a different
+            // assertion, or the same one in an edited file.
             for line in lossy.lines().filter(|line| !FILLER.is_match(line)) {
                 self.symptoms.native_places.extend(native_places(line));
             }
             self.read_script_frames(&lossy, "");
             return;
         };
-        // Some engines leave out the directory.
+        // Search by file name, because some engines omit the directory.
         let name = file.rsplit('/').next().unwrap_or(file);
         let mut lines = error_report::lines_of_file(name, text);
-        // The depth that a recursion reaches depends on the build.
+        // Collapse repeated frames, because recursion depth varies between builds.
         lines.dedup();
-        // Files beside the test may have its assertions. If no frame is known to be the test's, any may be.
+        // The assertions may be in helper files next to the test. If no frame is known to be in the
+        // test file, consider frames in any directory.
         let tests_dir = match file.find('/') {
             Some(slash) if !lines.is_empty() => &file[..=slash],
             _ => "",
         };
         self.read_script_frames(&lossy, tests_dir);
-        self.symptoms.own_lines.extend(lines);
+        self.symptoms.test_file_lines.extend(lines);
     }
 
-    /// Reads the places of those frames that are below `dir`, and not in Node's own modules.
+    /// Records the locations of the frames under `dir`, excluding Node's built-in modules.
     fn read_script_frames(&mut self, text: &str, dir: &str) {
         let mut places = Vec::new();
         for frame in text.lines().filter_map(|line| SCRIPT_FRAME.captures(line)) {
@@ -358,7 +374,7 @@ impl Reader<'_> {
         self.symptoms.hints.extend(places);
     }
 
-    /// Reads the top of a native stack, unless that of an earlier text is known.
+    /// Records the top of a native stack trace, unless one was already found.
     fn read_frames(&mut self, text: &[u8]) {
         if self.symptoms.frames.is_empty() {
             self.symptoms.frames = top_functions(text).unwrap_or_default();
@@ -366,11 +382,11 @@ impl Reader<'_> {
     }
 
     fn finish(mut self) -> Symptoms {
-        // The exit is compared anyway, and the reason of a crash names frames only if stacks were taken. A shortened
-        // explanation may end in the middle of a path, and the output has all of it.
+        // Add the judge's explanation, with two exceptions. One that starts with the exit status is
+        // redundant, and includes frames only if stacks were captured. A truncated one may end
+        // mid-path, and the output has its full text anyway.
         if let Some(explanation) = self.explanation
-            && !explanation.starts_with(&format!("ended with {}", self.exit))
-            && !explanation.starts_with(&format!("ended by {}", self.exit))
+            && !explanation.starts_with(&self.exit.description())
             && !explanation.contains(ELLIPSIS)
         {
             let lines = masked_lines(explanation.as_bytes(), self.masks);
@@ -384,7 +400,7 @@ fn is_sanitizer(report: &ErrorReport<'_>) -> bool {
     report.kind == Kind::Native && report.message_on_one_line().contains("Sanitizer: ")
 }
 
-/// Whether the judge compares this stream with an expected text.
+/// Whether the judge compares this stream with expected output.
 fn is_compared(case: &TestCase, stream: Stream) -> bool {
     match &case.judge {
         Judge::Checks(checks) => Golden::new(checks, &[], stream).is_some(),
@@ -394,7 +410,8 @@ fn is_compared(case: &TestCase, stream: Stream) -> bool {
     }
 }
 
-/// Returns a stream, or its whole lines after the cut. Where a cut falls depends on the length of all that is masked.
+/// Returns the whole stream or, if it was truncated, the complete lines after the cut. The partial
+/// line is dropped because the position of the cut depends on the length of text that is masked.
 fn kept_end(stream: &Captured) -> Vec<u8> {
     if stream.cut() == 0 {
         return as_plain_text(&stream.bytes).into_owned();
@@ -404,27 +421,29 @@ fn kept_end(stream: &Captured) -> Vec<u8> {
     as_plain_text(whole_lines.unwrap_or_default()).into_owned()
 }
 
-/// Whether a line is compared as text. Stacks are not: most of their frames say more of the build than of the failure.
-fn is_telling(line: &str) -> bool {
+/// Whether a line is compared as text. Stack frames are not, because most depend on the build
+/// rather than on the failure.
+fn is_significant(line: &str) -> bool {
     !FILLER.is_match(line) && !SCRIPT_FRAME.is_match(line)
 }
 
 fn masked_lines(text: &[u8], masks: &Masks) -> Vec<String> {
     let text = flotilla_messages::with_bytes_shown(text);
-    let lines = text.lines().filter(|line| is_telling(line));
+    let lines = text.lines().filter(|line| is_significant(line));
     lines.map(|line| masks.apply(line)).collect()
 }
 
-/// Returns the functions in which a crash happened, with `None` for a frame without a name. There is no result if no frame
-/// has a name that says anything.
+/// Returns the top functions of a crash stack, with `None` for each unnamed frame. Returns `None`
+/// if no frame is informative.
 fn top_functions(text: &[u8]) -> Option<Vec<Option<String>>> {
     let frames = error_report::frames(text)?;
-    // The stack begins below the functions that deliver the crash, such as `abort`. Some of theirs may have no names.
+    // Skip the functions that raise the crash, such as `abort`. Some of their frames may be
+    // unnamed.
     let first_informative = frames.iter().position(error_report::is_informative)?;
-    let last_deliverer = frames[..first_informative]
+    let last_raising_frame = frames[..first_informative]
         .iter()
         .rposition(|frame| function_name(frame).is_some() || is_in_libc(frame));
-    let top = last_deliverer.map_or(0, |last| last + 1);
+    let top = last_raising_frame.map_or(0, |last| last + 1);
 
     let mut functions = Vec::new();
     for frame in frames.iter().skip(top).take(MAX_FRAMES) {
@@ -442,7 +461,8 @@ fn function_name<'t>(frame: &Captures<'t>) -> Option<&'t str> {
     group(frame, "function").filter(|name| *name != UNNAMED)
 }
 
-/// A stack that a signal handler prints has a frame of the C library between the handler and the crash.
+/// Whether a frame is in libc. A stack printed by a signal handler has such a frame between the
+/// handler and the crash site.
 fn is_in_libc(frame: &Captures<'_>) -> bool {
     let text = String::from_utf8_lossy(frame.get_match().as_bytes());
     text.contains("/libc.so") || text.contains("/libpthread.so")

@@ -1,7 +1,8 @@
-//! Whether a test has passed: from the output of its process to an outcome.
+//! Decides whether a test passed, given its process's exit status and output.
 //!
-//! A test case carries a [`Judge`](flotilla_messages::Judge), which says as data how its output is judged. This crate
-//! applies it. It reads no file and no clock: the caller brings the output and the bytes of the expected file.
+//! Each test case carries a [`Judge`](flotilla_messages::Judge): plain data that specifies how to
+//! evaluate its output. This crate implements the judges. It performs no I/O and never reads the
+//! clock; the caller supplies the output and the contents of the expected file.
 //!
 //! ```
 //! use flotilla_messages::{Captured, Judge, Outcome, Output};
@@ -12,9 +13,10 @@
 //! assert_eq!(judgement.outcome, Outcome::Pass);
 //! ```
 //!
-//! [`judge`] is enough for an output that was kept in full. An executor uses [`Judging`], which also reads streams that
-//! are too long to be kept while they go by, and then shows the [`difference`] from the expected file. Most judges follow
-//! the runner of V8, Node or test262 line by line, and their modules name the source.
+//! Use [`judge`] for output that was captured in full. Executors use [`Judging`], which can also
+//! process streams that are too long to capture as they arrive, and then call [`difference`] to
+//! diff the output against the expected file. Most judges closely follow the upstream runner of V8,
+//! Node or test262, and their modules cite the source.
 
 mod allocations;
 mod checks;
@@ -42,7 +44,7 @@ mod test262;
 mod text;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
-pub use crash::{is_abort, is_doubtful_end, is_unmeant_end};
+pub use crash::{is_abort, is_ambiguous_exit, is_unintended_signal};
 pub use difference::difference;
 pub use golden::{ReplaceError, replace};
 pub use identity::{identify, identify_run};

@@ -1,60 +1,63 @@
-//! The lines of an output, given to a judge one by one and compared with expected ones. The output need not be in
-//! memory: it may come in pieces.
+//! Splits output into lines for a judge, and compares them with the expected lines. The output may
+//! arrive in chunks, so it need not fit in memory.
 
 use crate::printed::CheckResult;
 use crate::template::TemplateError;
 use crate::text::{is_space, quoted_bytes};
 
-/// The maximum number of bytes that are held of a line that comes in pieces, unless a longer one is expected.
+/// The maximum number of bytes buffered for a line that spans chunks, unless the expected output is
+/// longer.
 const MAX_LINE_SIZE: usize = 1 << 20;
 
 /// Judges an output line by line.
 pub(super) trait LineJudge {
-    /// The next line, without its end. If it is not `whole`, it was too long to be held: it has its beginning and its
-    /// last character that is not a blank, and is longer than each expected line.
+    /// Processes the next line, without its terminator. If `whole` is false, the line was too long
+    /// to buffer: it consists of its beginning and its last non-whitespace byte, and is longer than
+    /// any expected line.
     fn line(&mut self, line: &[u8], whole: bool);
 
-    /// What is wrong with the lines, if anything is.
+    /// Returns the failure reason, if any.
     fn finish(self: Box<Self>) -> CheckResult;
 }
 
-/// Where lines end.
+/// How lines are terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LineEnds {
-    /// At `\n`, `\r` and `\r\n`, as in Python. What follows the last end is a line only if it is not empty.
+    /// By `\n`, `\r` or `\r\n`, as in Python. Text after the last terminator is a line only if it
+    /// is not empty.
     Python,
-    /// At `\n`. What follows the last end is always a line, so that equal lines mean equal bytes.
+    /// By `\n`. Text after the last terminator is always a line, so equal lines imply equal bytes.
     Newline,
 }
 
-/// Divides an output into lines.
+/// Splits output into lines and feeds them to a [`LineJudge`].
 pub(super) struct LineReader<'a> {
     judge: Box<dyn LineJudge + 'a>,
     ends: LineEnds,
-    /// The maximum number of bytes to hold of a line.
+    /// The maximum number of bytes to buffer per line.
     limit: usize,
-    /// The beginning of the line that has not ended yet.
-    begun: Vec<u8>,
+    /// The incomplete line buffered so far.
+    pending: Vec<u8>,
     whole: bool,
-    /// Whether the last piece ended with a `\r`, which a `\n` may follow.
+    /// Whether the last chunk's final byte was a `\r`, which may be the first half of `\r\n`.
     after_return: bool,
 }
 
 impl<'a> LineReader<'a> {
-    /// `expected` is the text with which lines are compared.
+    /// Creates a reader. `expected` is the expected output, which sets the buffer limit.
     pub(super) fn new(judge: Box<dyn LineJudge + 'a>, ends: LineEnds, expected: &[u8]) -> Self {
         let limit = MAX_LINE_SIZE.max(expected.len() + 1);
         Self {
             judge,
             ends,
             limit,
-            begun: Vec::new(),
+            pending: Vec::new(),
             whole: true,
             after_return: false,
         }
     }
 
-    /// Takes the next piece of the output.
+    /// Processes the next chunk of output.
     pub(super) fn read(&mut self, mut piece: &[u8]) {
         if piece.is_empty() {
             return;
@@ -78,10 +81,10 @@ impl<'a> LineReader<'a> {
         self.hold(piece);
     }
 
-    /// Judges the lines after the last piece.
+    /// Flushes the last line and returns the result.
     pub(super) fn finish(mut self) -> CheckResult {
-        if !self.begun.is_empty() || self.ends == LineEnds::Newline {
-            self.judge.line(&self.begun, self.whole);
+        if !self.pending.is_empty() || self.ends == LineEnds::Newline {
+            self.judge.line(&self.pending, self.whole);
         }
         self.judge.finish()
     }
@@ -94,42 +97,42 @@ impl<'a> LineReader<'a> {
     }
 
     fn end_line(&mut self, end: &[u8]) {
-        if self.begun.is_empty() {
+        if self.pending.is_empty() {
             self.judge.line(end, true);
             return;
         }
         self.hold(end);
-        self.judge.line(&self.begun, self.whole);
-        self.begun.clear();
+        self.judge.line(&self.pending, self.whole);
+        self.pending.clear();
         self.whole = true;
     }
 
     fn hold(&mut self, part: &[u8]) {
-        let room = self.limit.saturating_sub(self.begun.len());
+        let room = self.limit.saturating_sub(self.pending.len());
         let (kept, more) = part.split_at(part.len().min(room));
-        self.begun.extend_from_slice(kept);
+        self.pending.extend_from_slice(kept);
         self.whole &= more.is_empty();
-        // Of the rest, one character stands in for all. Without it, a line that is blank from the expected text up to the
-        // limit would equal that text once it is stripped.
+        // Keep one byte to represent the overflow. Otherwise, a line consisting of the expected
+        // text, whitespace up to the limit and then more text would match once it is stripped.
         if let Some(last) = more.iter().rfind(|byte| !is_space(byte)) {
-            self.begun.truncate(self.limit);
-            self.begun.push(*last);
+            self.pending.truncate(self.limit);
+            self.pending.push(*last);
         }
     }
 }
 
-/// What is compared where only one stream counts.
-pub(super) const WHOLE: &str = "the output";
+/// How messages refer to the stream when only one is compared.
+pub(super) const OUTPUT_LABEL: &str = "the output";
 
-/// Compares lines with the expected ones. The first difference counts.
+/// Compares lines with the expected ones, and records the first difference.
 pub(super) struct Comparison<'a> {
-    /// What is compared, as text for users.
+    /// The name of the stream in messages.
     what: &'static str,
     expected: Box<dyn Iterator<Item = &'a [u8]> + 'a>,
     number: usize,
     difference: Option<String>,
-    /// The first expected line, while the output has nothing but an empty line instead.
-    instead_of_nothing: Option<&'a [u8]>,
+    /// The first expected line, set while the output consists of a single empty line.
+    expected_if_no_output: Option<&'a [u8]>,
 }
 
 impl<'a> Comparison<'a> {
@@ -139,37 +142,38 @@ impl<'a> Comparison<'a> {
             expected: Box::new(expected),
             number: 0,
             difference: None,
-            instead_of_nothing: None,
+            expected_if_no_output: None,
         }
     }
 
-    /// The number of the last line.
+    /// The number of lines compared so far.
     pub(super) fn number(&self) -> usize {
         self.number
     }
 
-    /// Whether the result is known.
+    /// Whether a difference has been found.
     pub(super) fn differs(&self) -> bool {
         self.difference.is_some()
     }
 
-    /// Compares the next line. `fits` says whether it is as expected, or why the expected line is unusable.
+    /// Compares the next line. `fits` returns whether it matches the given expected line, or an
+    /// error if that line is invalid.
     pub(super) fn line(
         &mut self,
         line: &[u8],
         fits: impl FnOnce(&[u8]) -> Result<bool, TemplateError>,
     ) {
         if self.differs() {
-            self.instead_of_nothing = None;
+            self.expected_if_no_output = None;
             return;
         }
         self.number += 1;
         let expected = self.expected.next();
-        // An empty stream is one empty line to an exact comparison. If no line follows, "no output" says it better than
-        // "line 1 is empty".
-        self.instead_of_nothing = None;
+        // An exact comparison sees an empty stream as one empty line. If nothing follows, "no
+        // output" is clearer than "line 1 is empty".
+        self.expected_if_no_output = None;
         if self.number == 1 && line.is_empty() {
-            self.instead_of_nothing = expected;
+            self.expected_if_no_output = expected;
         }
         match expected.map_or(Ok(false), fits) {
             Ok(true) => {}
@@ -187,7 +191,7 @@ impl<'a> Comparison<'a> {
         {
             return Some(self.ended(expected));
         }
-        match self.instead_of_nothing {
+        match self.expected_if_no_output {
             Some(expected) if self.differs() => {
                 self.number = 0;
                 Some(self.ended(expected))
@@ -208,16 +212,16 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Describes the end of an output that lacks the line `expected`.
+    /// Describes output that ended before the line `expected`.
     fn ended(&mut self, expected: &[u8]) -> String {
         let Self { what, number, .. } = *self;
         let line = quoted_bytes(expected);
         match number {
-            // Only texts that are compared exactly have such a line.
+            // An empty last line only occurs in exact comparisons.
             _ if expected.is_empty() && self.expected.next().is_none() => {
                 format!("{what} lacks the final newline")
             }
-            0 if what == WHOLE => format!("no output; expected line 1: {line}"),
+            0 if what == OUTPUT_LABEL => format!("no output; expected line 1: {line}"),
             0 => format!("no output on {what}; expected line 1: {line}"),
             _ => format!(
                 "{what} ends after line {number}; expected line {}: {line}",

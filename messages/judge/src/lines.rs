@@ -1,8 +1,9 @@
-//! Line-by-line comparison with expected output (webkit, inspector): V8 9.2 `outproc.base.ExpectedOutProc`.
+//! Line-by-line comparison with expected output (webkit, inspector): V8 9.2
+//! `outproc.base.ExpectedOutProc`.
 
 use flotilla_messages::Judge;
 
-use crate::line_reader::{Comparison, LineJudge, WHOLE};
+use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::CheckResult;
 use crate::text::{same_text, split_lines, strip};
 
@@ -42,9 +43,9 @@ impl Rules {
 
 /// Compares the lines of stdout with the expected ones.
 ///
-/// If `==` lines (printed between the runs of --stress-opt) cut the output into blocks, V8 compares only the block
-/// between the first two, or with [`Rules::every_block`] each block between two. With exactly one such line it compares
-/// nothing.
+/// If `==` lines (printed between the runs of --stress-opt) split the output into blocks, V8
+/// compares only the block between the first two, or with [`Rules::every_block`] every enclosed
+/// block. If there is exactly one such line, it compares nothing.
 pub(super) struct BlockLines<'a> {
     expected: &'a [u8],
     rules: Rules,
@@ -52,7 +53,7 @@ pub(super) struct BlockLines<'a> {
     separators: usize,
     /// The comparison of the lines since the last `==` line.
     comparison: Comparison<'a>,
-    /// The first difference in a block that a `==` line has ended.
+    /// The first difference in a completed block.
     difference: Option<String>,
 }
 
@@ -69,7 +70,7 @@ impl<'a> BlockLines<'a> {
 }
 
 fn comparison(expected: &[u8], rules: Rules) -> Comparison<'_> {
-    Comparison::new(WHOLE, expected_lines(expected, rules))
+    Comparison::new(OUTPUT_LABEL, expected_lines(expected, rules))
 }
 
 impl LineJudge for BlockLines<'_> {
@@ -102,8 +103,8 @@ impl LineJudge for BlockLines<'_> {
     }
 }
 
-/// The compared lines of the first block that is not as `expected`, or else of the first block; `None` if nothing is
-/// compared.
+/// Returns the compared lines of the first block that differs from `expected`, falling back to the
+/// first block. Returns `None` if nothing is compared.
 pub(super) fn actual_lines<'a>(
     stdout: &'a [u8],
     expected: &[&[u8]],
@@ -121,7 +122,7 @@ pub(super) fn actual_lines<'a>(
         })
         .collect();
     if blocks.len() > 1 {
-        // What comes before the first `==` line and after the last one is in no block.
+        // Text before the first `==` line and after the last is not part of any block.
         blocks.remove(0);
         blocks.pop();
     }
@@ -135,7 +136,7 @@ pub(super) fn actual_lines<'a>(
         .cloned()
 }
 
-/// The lines that an output must have.
+/// Returns the lines that the output must contain.
 pub(super) fn expected_lines(expected: &[u8], rules: Rules) -> impl Iterator<Item = &[u8]> {
     let lines = expected.split(|byte| *byte == b'\n').map(strip);
     lines.filter(move |line| !(line.is_empty() || rules.comments && line.starts_with(b"#")))
@@ -145,8 +146,8 @@ fn is_separator(line: &[u8]) -> bool {
     line.starts_with(b"==")
 }
 
-/// Whether a line of output is excluded from the comparison: empty lines, and those that valgrind, Android and d8
-/// add.
+/// Whether a line of output is excluded from the comparison: empty lines, and those that valgrind,
+/// Android and d8 add.
 fn is_ignored(line: &[u8], rules: Rules) -> bool {
     line.is_empty()
         || ["==", "**", "ANDROID"]

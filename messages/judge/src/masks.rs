@@ -1,8 +1,8 @@
-//! Masks what changes from run to run and from build to build in the text of a failure.
+//! Masks the parts of a failure message that vary between runs and builds.
 //!
-//! Two mistakes are possible. If too little is masked, one failure looks like two, and the test stays red. If too much
-//! is masked, a new failure passes for an old one. So where an address or a duration may be a value that the test has
-//! compared, it stays.
+//! Masking too little makes one failure look like two, so the test keeps failing the run. Masking
+//! too much lets a new failure pass as an old one, which is worse. An address or duration is
+//! therefore left unmasked if it may be a value that the test compared.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -13,12 +13,13 @@ use regex::{Captures, Regex};
 
 use crate::text::constant_regex;
 
-/// The extensions of the source files of engines.
+/// File extensions of engine source code.
 const NATIVE_SOURCE: &str = "c|cc|cpp|cxx|h|hh|hpp|inc|mm|rs|go|zig|tq|java|cs";
-/// The rest of a path.
+/// Matches the remaining characters of a path, up to whitespace or punctuation.
 const PATH_REST: &str = r#"[^\s'"`:,;()<>\[\]]*"#;
 
-/// A place in native code, with the groups `name`, for the file without its directory, and `line`.
+/// Matches a location in native code. `name` captures the file name without its directory, and
+/// `line` the line number.
 static NATIVE_PLACE: LazyLock<Regex> = LazyLock::new(|| {
     let name = format!(r"[0-9A-Za-z_+.-]+\.(?:{NATIVE_SOURCE})");
     let line = r"(?::|, line )(?<line>[0-9]+)(?::[0-9]+)?";
@@ -27,7 +28,7 @@ static NATIVE_PLACE: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// The patterns that need no knowledge of the run, with their replacements, in the order in which they are applied.
+/// Run-independent patterns and their replacements, applied in order.
 static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
     let temporary = format!(
         r"(^|[^\w./-]|file://)(?:/tmp|/var/tmp|(?:/private)?/var/folders|\$TMPDIR)/{PATH_REST}"
@@ -36,9 +37,10 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         (&*temporary, "$1<temporary>"),
         // Node's tests have a temporary directory for each slot, below the root.
         (r"\.tmp\.[0-9]+", ".tmp.N"),
-        // C's `assert` names its function, which says more than the file.
+        // C's `assert` prints the function name, which is more specific than the file, so mask the
+        // file.
         (r"\S+:N(: .+: Assertion )", "<source>$1"),
-        // The lines of Node's own modules.
+        // Line numbers in Node's built-in modules.
         (r"(\bnode:[\w/-]+):[0-9]+(?::[0-9]+)?", "$1:N"),
         // Process and thread ids, as sanitizers, Node, Rust and shells print them.
         (r"==[0-9]+==", "==N=="),
@@ -54,7 +56,8 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
             "${1}N",
         ),
         (r"(?i)\b(process )[0-9]{3,}\b", "${1}N"),
-        // A number is an address if it is called one, or if it has the 44 to 48 bits of a pointer.
+        // Treat a number as an address if it is labelled as one, or is pointer-sized (44 to 48
+        // bits).
         (
             r"(?i)(\b(?:at|addr|address|pc|ip|sp|bp|ptr|pointer|object)[ :=]+|@ ?)0x[0-9a-f]+\b",
             "$1<address>",
@@ -69,8 +72,9 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         .into()
 });
 
-/// A duration, or a long hexadecimal number. The group `value` is the sign that an assertion has printed it.
-static MEASURE: LazyLock<Regex> = LazyLock::new(|| {
+/// Matches a duration or a long hexadecimal number. The `value` group matches if the context
+/// suggests that an assertion printed it.
+static DURATION_OR_ADDRESS: LazyLock<Regex> = LazyLock::new(|| {
     let value = r#"["'`<«]|\b(?:expected|wanted|found|got|gave|received|returned|actual|was|is|be|vs\.?):? |[=!]= |^\s*[+-]\s*"#;
     let unit = "[nuµm]?s|secs?|(?:milli|micro|nano)?seconds?";
     let duration = format!(r"(?:[0-9]+m)?[0-9]+(?:\.[0-9]+)? ?(?:{unit})");
@@ -80,8 +84,9 @@ static MEASURE: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// A long hexadecimal number or a temporary path, in the group `value`, that an assertion has compared with another.
-static COMPARED: LazyLock<Regex> = LazyLock::new(|| {
+/// Matches a long hexadecimal number or a temporary path that an assertion compared, and captures
+/// it as `value`.
+static ASSERTED_VALUE: LazyLock<Regex> = LazyLock::new(|| {
     let sign =
         r"\b(?i:expected|wanted|found|got|gave|received|returned|actual|was):? +|^\s*[+-]\s*";
     let value = format!(r"0x[0-9a-fA-F]{{9,}}|(?:/var)?/tmp/{PATH_REST}");
@@ -91,15 +96,16 @@ static COMPARED: LazyLock<Regex> = LazyLock::new(|| {
 /// The masks for the failures of one run.
 #[derive(Clone, Debug)]
 pub struct Masks {
-    /// Patterns for the paths of this run with their replacements, in the order in which they are applied.
+    /// Patterns for this run's paths and their replacements, applied in order.
     paths: Vec<(Regex, &'static str)>,
 }
 
 impl Masks {
     /// Creates the masks for tests that ran in `root`, with temporary files below `temp_dir`.
     ///
-    /// `engines` are the programs of all failures that will be compared, absolute or relative to the root. Their names
-    /// are masked, and so are their directories, in which they keep files of their own.
+    /// `engines` are the programs whose failures will be compared, as absolute paths or relative to
+    /// the root. Their names are masked, as are their directories, which contain their support
+    /// files.
     pub fn new(root: &Path, engines: &[PathBuf], temp_dir: &Path) -> Self {
         let mut paths = vec![
             (temp_dir.to_owned(), r"[/\\]", "$$TMPDIR/"),
@@ -116,7 +122,8 @@ impl Masks {
             }
             paths.push((engine, r"($|[^\w.-]|\.$|\. )", "<engine>$1"));
         }
-        // One of these may be below another, as a build is below the root, so the longer one goes first.
+        // One path may be inside another, like a build directory inside the root, so replace longer
+        // paths first.
         paths.sort_by_key(|(path, ..)| Reverse(path.components().count()));
         paths.retain(|(path, ..)| path.parent().is_some());
 
@@ -125,7 +132,8 @@ impl Masks {
             let path = regex::escape(path.to_string_lossy().trim_end_matches('/'));
             patterns.push((format!("{path}{after}"), replacement));
         }
-        // A program begins its messages with its name, and perhaps with its process id or its own line.
+        // Programs prefix their messages with their name, and sometimes a process id or line
+        // number.
         let names = names.join("|");
         let prefix = format!(r"^[ #]*(?:{names})(?:\[[0-9]+\])?:(?: line [0-9]+:|[0-9]+:?)?");
         patterns.push((prefix, "<engine>:"));
@@ -134,7 +142,7 @@ impl Masks {
         for (pattern, replacement) in patterns {
             match Regex::new(&pattern) {
                 Ok(pattern) => paths.push((pattern, replacement)),
-                Err(error) => log::debug!("a path is not masked: {error}"),
+                Err(error) => log::debug!("cannot mask a path: {error}"),
             }
         }
         Self { paths }
@@ -142,7 +150,8 @@ impl Masks {
 
     /// Masks one line.
     pub(super) fn apply(&self, line: &str) -> String {
-        // Sources go first, because an engine may have been built anywhere, such as in a temporary directory.
+        // Mask source locations first, because an engine may have been built anywhere, even in a
+        // temporary directory.
         let mut line = NATIVE_PLACE
             .replace_all(line.trim_end(), "$name:N")
             .into_owned();
@@ -151,7 +160,9 @@ impl Masks {
                 line = masked;
             }
         }
-        MEASURE.replace_all(&line, unless_value).into_owned()
+        DURATION_OR_ADDRESS
+            .replace_all(&line, unless_value)
+            .into_owned()
     }
 }
 
@@ -163,13 +174,14 @@ fn unless_value(found: &Captures<'_>) -> String {
     }
 }
 
-/// Returns the values in a text that are masked like addresses and temporary paths, although the test may be about them.
+/// Returns the addresses and temporary paths that are masked even though the test may be comparing
+/// them.
 pub(super) fn compared_values(text: &str) -> impl Iterator<Item = String> {
-    let found = COMPARED.captures_iter(text);
+    let found = ASSERTED_VALUE.captures_iter(text);
     found.map(|found| found["value"].to_owned())
 }
 
-/// Returns the places in native code that a text names, such as `a.cc:12`.
+/// Returns the native code locations that `text` mentions, such as `a.cc:12`.
 pub(super) fn native_places(text: &str) -> impl Iterator<Item = String> {
     let places = NATIVE_PLACE.captures_iter(text);
     places.map(|place| format!("{}:{}", &place["name"], &place["line"]))

@@ -1,4 +1,5 @@
-//! Node's tests (Node 18 to 25 `tools/test.py`: `TestOutput`; the `testcfg.py` of message and pseudo-tty).
+//! The judge for Node's tests (Node 18 to 25 `tools/test.py`: `TestOutput`; `testcfg.py` in the
+//! message and pseudo-tty suites).
 
 use std::sync::LazyLock;
 
@@ -7,20 +8,21 @@ use flotilla_messages::{Exit, NodeJudge, NodeTemplate, Output};
 use regex::Regex;
 
 use crate::judging::exit_failure;
-use crate::line_reader::{Comparison, WHOLE};
+use crate::line_reader::{Comparison, OUTPUT_LABEL};
 use crate::printed::{CheckResult, Printed, TooLong};
 use crate::template::{TemplateError, interpolate, wildcards};
 use crate::text::{constant_regex, quoted, rstrip, split_lines, strip};
 
-/// The line of `common.skip`. The lines of `node:test`, such as `# skipped 0`, do not match.
+/// Matches the line that `common.skip` prints, but not `node:test` lines such as `# skipped 0`.
 pub(super) static SKIP: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^1\.\.0 # (?i:skip)\S*[ \t]*(.*)"));
 
-/// A line with which V8 gives up optimizing a function (`DeoptsCheckProgressIndicator`).
+/// Matches the line that V8 prints when it stops optimizing a function
+/// (`DeoptsCheckProgressIndicator`).
 pub(super) static DEOPT: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^\[(?:aborted|disabled) optimiz.*(?:because|reason):.*"));
 
-/// What changes from one release of Node to the next: positions in its own modules, and its version.
+/// Matches what changes between Node releases: positions in its built-in modules, and its version.
 static VOLATILE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(\bnode:[\w/]+:)\d+(?::\d+)?|^(Node\.js )v\d\S*$"));
 
@@ -44,7 +46,7 @@ pub(super) fn skip_reason(judge: &NodeJudge, exit: Exit, stdout: &Printed<'_>) -
     Some(untrusted_text(reason.unwrap_or("no reason given"), SHORT))
 }
 
-/// Why the output is wrong, if it is.
+/// Returns the failure reason, if any.
 pub(super) fn failure(
     judge: &NodeJudge,
     output: &Output,
@@ -59,7 +61,7 @@ pub(super) fn failure(
     };
     let text = compared_text(template, output)
         .ok_or_else(|| TooLong("only a part of it was kept".into()))?;
-    let mut comparison = Comparison::new(WHOLE, expected_lines(expected));
+    let mut comparison = Comparison::new(OUTPUT_LABEL, expected_lines(expected));
     for line in compared_lines(template, &text) {
         comparison.line(line, |wanted| {
             Ok(line_pattern(template, &String::from_utf8_lossy(wanted))?
@@ -79,20 +81,20 @@ fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> CheckResult {
     Ok(line.map(|line| format!("printed {}", quoted(line.as_str()))))
 }
 
-/// The text that is compared; `None` if only a part of the output was kept.
+/// Returns the text to compare with the template, or `None` if the output was truncated.
 pub fn compared_text(template: &NodeTemplate, output: &Output) -> Option<Vec<u8>> {
     if output.stdout.cut() > 0 || output.stderr.cut() > 0 {
         return None;
     }
     let mut text = [&output.stdout.bytes[..], &output.stderr.bytes].concat();
     if template.terminal {
-        // tools/pseudo-tty.py
+        // Strip control characters, as Node's tools/pseudo-tty.py does.
         text.retain(|byte| *byte >= b' ' || b"\t\n\r\x0c".contains(byte));
     }
     Some(text)
 }
 
-/// The lines of a text that count: not blank ones, nor those of Valgrind.
+/// Returns the lines to compare, excluding blank lines and Valgrind's output.
 pub(super) fn compared_lines<'t>(
     template: &NodeTemplate,
     text: &'t [u8],
@@ -106,8 +108,8 @@ pub(super) fn compared_lines<'t>(
         .map(move |line| if terminal { rstrip(line) } else { line })
 }
 
-/// Returns the template line for a line of output. Like Node's own files, it has wildcards for `root`, which is the
-/// path of the tree, and for what changes with each release.
+/// Converts a line of output to a template line. As in Node's own files, wildcards replace `root`
+/// (the path of the checkout) and anything that changes between releases.
 pub fn template_line(line: &str, root: &str) -> String {
     let line = line.replace(root, "*").replace('%', "%%");
     VOLATILE.replace_all(&line, "$1$2*").into_owned()
@@ -116,7 +118,7 @@ pub fn template_line(line: &str, root: &str) -> String {
 /// A line of the template as an anchored regular expression.
 ///
 /// # Errors
-/// A `%` that is not doubled.
+/// Fails if the line contains an unescaped `%`.
 pub fn line_pattern(template: &NodeTemplate, line: &str) -> Result<Regex, TemplateError> {
     wildcards(&interpolate(line, &template.basename)?, &[])
 }

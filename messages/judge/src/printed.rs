@@ -1,8 +1,8 @@
-//! What judges need to know about a stream, even about one that is too long to be kept.
+//! Lets judges query a stream, even one that was too long to capture in full.
 //!
-//! Judges ask a [`Printed`]. It answers from the stream's bytes if all of them were kept, and otherwise from what a
-//! [`Watcher`] has found out while the stream went by. So a search that is added to a judge must be added to [`patterns`]
-//! too.
+//! Judges query a [`Printed`]. It uses the stream's bytes if they were all captured, and otherwise
+//! the results that a [`Watcher`] collected while streaming. Any search added to a judge must
+//! therefore be added to [`patterns`] too.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -17,21 +17,21 @@ use crate::search::{First, Searches, WordSearch};
 use crate::text::{is_space, pattern_of, strip};
 use crate::{allocations, checks, crash, exception, grokdump, lines, node, template, test262};
 
-/// A stream that has ended. Each answer is true of all of it, even if only a part was kept.
+/// A finished stream. Queries cover all of it, even if it was truncated.
 pub(super) struct Printed<'t> {
     captured: &'t Captured,
     text: OnceCell<Cow<'t, str>>,
     watched: Option<Watched>,
 }
 
-/// What was learned from a stream while it was read.
+/// The results that a [`Watcher`] collected.
 pub(super) struct Watched {
-    /// The result of judging its lines.
+    /// The result of judging the stream's lines.
     pub(super) lines: CheckResult,
     pub(super) searches: Searches,
-    /// Whether it has the word that the judge looks for.
+    /// Whether the stream contains the word that the judge looks for.
     pub(super) has_word: bool,
-    /// Whether it has only whitespace.
+    /// Whether the stream contains only whitespace.
     pub(super) blank: bool,
 }
 
@@ -44,7 +44,7 @@ impl<'t> Printed<'t> {
         }
     }
 
-    /// The bytes of a stream that was kept in full.
+    /// Returns the stream's bytes, or an error if it was truncated.
     pub(super) fn bytes(&self) -> Result<&'t [u8], TooLong> {
         match self.captured.cut() {
             0 => Ok(&self.captured.bytes),
@@ -58,21 +58,21 @@ impl<'t> Printed<'t> {
         Ok(self.text.get_or_init(|| String::from_utf8_lossy(bytes)))
     }
 
-    /// What was found out while the stream went by, if it was too long to be kept.
+    /// Returns the results collected while streaming, if the stream was too long to capture.
     pub(super) fn watched(&self) -> Option<&Watched> {
         self.watched.as_ref()
     }
 
     /// Whether the stream contains this text.
-    pub(super) fn says(&self, text: &str) -> Result<bool, TooLong> {
+    pub(super) fn contains(&self, text: &str) -> Result<bool, TooLong> {
         match &self.watched {
             Some(watched) => watched.searches.matches(&regex::escape(text)),
             None => Ok(self.text()?.contains(text)),
         }
     }
 
-    /// Whether it contains this word as a whole.
-    pub(super) fn names(&self, word: &str) -> Result<bool, TooLong> {
+    /// Whether the stream contains `word` as a whole word.
+    pub(super) fn contains_word(&self, word: &str) -> Result<bool, TooLong> {
         if let Some(watched) = &self.watched {
             return Ok(watched.has_word);
         }
@@ -81,7 +81,7 @@ impl<'t> Printed<'t> {
         Ok(search.finish())
     }
 
-    /// Whether it has only whitespace.
+    /// Whether the stream contains only whitespace.
     pub(super) fn is_blank(&self) -> Result<bool, TooLong> {
         match &self.watched {
             Some(watched) => Ok(watched.blank),
@@ -97,7 +97,8 @@ impl<'t> Printed<'t> {
         }
     }
 
-    /// Whether the pattern is known to match. Of a long stream that nobody watched, only the part that was kept counts.
+    /// Whether the pattern is known to match. For a truncated stream that was not watched, only the
+    /// captured part is searched.
     pub(super) fn shows(&self, regex: &Regex) -> bool {
         self.matches(regex)
             .unwrap_or_else(|_| regex.is_match(&self.captured.text()))
@@ -115,7 +116,7 @@ impl<'t> Printed<'t> {
     }
 }
 
-/// Why an output of which only a part is kept cannot be judged. This fails the test, whatever is expected of it.
+/// Why truncated output cannot be judged. This always fails the test, even a negative one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the output is too long to be judged: {0}; --max-output=0 keeps all of it")]
 pub(super) struct TooLong(pub(super) String);
@@ -123,7 +124,7 @@ pub(super) struct TooLong(pub(super) String);
 /// The result of a check of the output: why the test fails, or `None` if it passes the check.
 pub(super) type CheckResult = Result<Option<String>, TooLong>;
 
-/// Watches one stream for a judge.
+/// Runs a judge's checks incrementally on one stream.
 pub(super) struct Watcher<'a> {
     lines: Option<LineReader<'a>>,
     decoder: Decoder,
@@ -152,7 +153,7 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    /// Takes the next bytes of the stream.
+    /// Processes the next bytes of the stream.
     pub(super) fn read(&mut self, bytes: &[u8]) {
         if let Some(lines) = &mut self.lines {
             lines.read(bytes);
@@ -212,7 +213,7 @@ pub(super) fn line_reader<'a>(
     Some(LineReader::new(judge, LineEnds::Python, expected))
 }
 
-/// All texts and patterns that the judge looks for in the stream, as regular expressions.
+/// Returns all strings and patterns that the judge looks for in the stream, as regular expressions.
 fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
     let texts = |texts: &[&str]| texts.iter().map(|text| regex::escape(text)).collect();
     match (judge, stream) {
@@ -249,38 +250,38 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
     }
 }
 
-/// Decodes pieces of a text as [`String::from_utf8_lossy`] decodes the whole.
+/// Decodes UTF-8 chunk by chunk, with the same result as [`String::from_utf8_lossy`] on the whole.
 #[derive(Default)]
 struct Decoder {
-    /// The beginning of a character whose end has not come yet.
-    begun: Vec<u8>,
+    /// The bytes of an incomplete character at the end of the last chunk.
+    pending: Vec<u8>,
 }
 
 impl Decoder {
-    /// Returns the text of the next piece, up to its last complete character.
+    /// Decodes the next chunk, up to its last complete character.
     fn read(&mut self, piece: &[u8]) -> String {
-        let mut bytes = std::mem::take(&mut self.begun);
+        let mut bytes = std::mem::take(&mut self.pending);
         bytes.extend_from_slice(piece);
-        self.begun = bytes.split_off(bytes.len() - unfinished(&bytes));
+        self.pending = bytes.split_off(bytes.len() - unfinished(&bytes));
         String::from_utf8(bytes)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
 
-    /// Returns what is left at the end.
+    /// Decodes any remaining bytes.
     fn finish(&mut self) -> String {
-        String::from_utf8_lossy(&std::mem::take(&mut self.begun)).into_owned()
+        String::from_utf8_lossy(&std::mem::take(&mut self.pending)).into_owned()
     }
 }
 
-/// Number of bytes at the end that may be the beginning of a character.
+/// Returns the number of trailing bytes that may be an incomplete character.
 fn unfinished(bytes: &[u8]) -> usize {
     const MAX_PENDING: usize = 3;
-    let may_go_on = |at: &usize| {
+    let may_continue = |at: &usize| {
         std::str::from_utf8(&bytes[*at..])
             .is_err_and(|error| error.valid_up_to() == 0 && error.error_len().is_none())
     };
     (bytes.len().saturating_sub(MAX_PENDING)..bytes.len())
-        .find(may_go_on)
+        .find(may_continue)
         .map_or(0, |at| bytes.len() - at)
 }
 

@@ -1,24 +1,27 @@
-//! Regular expressions that were written for Python's `re`: those of V8's CHECK lines, and Node's patterns for paths.
+//! Regular expressions written for Python's `re`, as used in V8's CHECK lines and Node's path
+//! patterns.
 //!
-//! The crate `fancy-regex` has nearly the same syntax, with back references and look-around. A small translation covers
-//! the places where it would silently read a pattern otherwise. docs/reference/v8.md lists what still differs.
+//! The `fancy-regex` crate has nearly the same syntax, including backreferences and look-around. A
+//! small translation handles the constructs that it would silently interpret differently.
+//! docs/reference/v8.md lists the remaining differences.
 
 use fancy_regex::{Captures, CompileError, ParseError, Regex, RegexBuilder, RegexInput};
 
 /// The maximum number of backtracking steps to match one name: far more than a name needs.
 const MAX_BACKTRACKS_IN_NAME: usize = 100_000;
 
-/// The letters that may follow a backslash. `fancy-regex` gives a meaning to several others, which Python refuses.
+/// The letters that may follow a backslash. `fancy-regex` accepts several others that Python
+/// rejects.
 const ESCAPED_LETTERS: &str = "AbBdDsSwWafnrtvxuU";
 
-/// A regular expression of Python, with the flag `re.MULTILINE`.
+/// A Python regular expression, compiled with `re.MULTILINE`.
 #[derive(Debug)]
 pub struct PythonPattern(Regex);
 
-/// Why a text cannot be used as a [`PythonPattern`].
+/// An error compiling a [`PythonPattern`].
 #[derive(Debug, thiserror::Error)]
 pub enum PythonPatternError {
-    /// A backslash before a letter that has no meaning, or none that is supported.
+    /// An unknown or unsupported escape sequence.
     #[error("bad escape \\{0}")]
     Escape(char),
     /// Anything else that is malformed, too large, or not supported.
@@ -26,13 +29,13 @@ pub enum PythonPatternError {
     Refused(#[from] fancy_regex::Error),
 }
 
-/// A search was given up, because it had to backtrack too often.
+/// A search exceeded its backtracking limit.
 #[derive(Debug, thiserror::Error)]
 #[error("matching takes more steps than are allowed")]
 pub(crate) struct TooManySteps;
 
 impl PythonPattern {
-    /// Compiles a pattern for short texts, such as names.
+    /// Compiles a pattern for matching short strings, such as names.
     ///
     /// # Errors
     /// [`PythonPatternError`] if the pattern is malformed or not supported.
@@ -40,8 +43,8 @@ impl PythonPattern {
         Self::with_limit(pattern, MAX_BACKTRACKS_IN_NAME)
     }
 
-    /// Compiles a pattern whose searches give up after this many backtracking steps. A pattern without back
-    /// references and look-around does not backtrack at all.
+    /// Compiles a pattern with the given backtracking limit. A pattern without backreferences or
+    /// look-around never backtracks.
     pub(crate) fn with_limit(pattern: &str, backtracks: usize) -> Result<Self, PythonPatternError> {
         let regex = RegexBuilder::new(&translate(pattern)?)
             .multi_line(true)
@@ -50,7 +53,8 @@ impl PythonPattern {
         Ok(Self(regex))
     }
 
-    /// Python's `re.match`: whether the pattern matches at the start of `text`. `None` if that takes too long to decide.
+    /// Python's `re.match`: whether the pattern matches at the start of `text`. `None` if that
+    /// takes too long to decide.
     pub fn matches(&self, text: &str) -> Option<bool> {
         let found = self.search(RegexInput::new(text).anchored(true)).ok()?;
         Some(found.is_some())
@@ -61,13 +65,13 @@ impl PythonPattern {
         &self,
         input: RegexInput<'t, str>,
     ) -> Result<Option<Captures<'t, str>>, TooManySteps> {
-        // A search can fail only by the limit of its steps, or by that of its stack.
+        // A search can only fail by exceeding the backtracking limit or the stack limit.
         self.0.captures_input(input).map_err(|_| TooManySteps)
     }
 }
 
-/// Rewrites what Python and `fancy-regex` read differently. Both take a lone `{` for itself, and with the flag for
-/// several lines both match `$` before each line end.
+/// Rewrites the constructs that Python and `fancy-regex` interpret differently. Both treat a lone
+/// `{` as a literal, and in multi-line mode both match `$` before every newline.
 fn translate(pattern: &str) -> Result<String, PythonPatternError> {
     let mut translated = String::with_capacity(pattern.len());
     let mut in_set = false;
@@ -75,9 +79,10 @@ fn translate(pattern: &str) -> Result<String, PythonPatternError> {
     while let Some(char) = chars.next() {
         match char {
             '\\' => match chars.next() {
-                // Python's `\Z` is the very end. That of `fancy-regex` also matches before the last line ends.
+                // Python's `\Z` matches only at the very end, but `fancy-regex` also matches it
+                // before trailing newlines.
                 Some('Z') => translated.push_str(r"\z"),
-                // `fancy-regex` would take these for the ends of a word.
+                // `fancy-regex` would treat these as word boundaries.
                 Some(bracket @ ('<' | '>')) => translated.push(bracket),
                 Some(letter)
                     if letter.is_ascii_alphabetic() && !ESCAPED_LETTERS.contains(letter) =>
@@ -87,12 +92,12 @@ fn translate(pattern: &str) -> Result<String, PythonPatternError> {
                 Some(other) => translated.extend(['\\', other]),
                 None => translated.push('\\'),
             },
-            // Python's sets do not nest, and have neither the operator `&&` nor `~~`.
+            // Python's character classes do not nest, and have no `&&` or `~~` operators.
             '[' | '&' | '~' if in_set => translated.extend(['\\', char]),
             '[' => {
                 in_set = true;
                 translated.push('[');
-                // A `]` that is the first member does not end the set.
+                // A leading `]` is a literal, and does not close the class.
                 translated.extend(chars.next_if_eq(&'^'));
                 translated.extend(chars.next_if_eq(&']'));
             }
@@ -106,10 +111,11 @@ fn translate(pattern: &str) -> Result<String, PythonPatternError> {
     Ok(translated)
 }
 
-/// Says what is wrong with a pattern, but not where: a position would be one in the translation.
+/// Describes a pattern error without its position, which would refer to the translated pattern.
 fn describe(error: &fancy_regex::Error) -> String {
     match error {
-        // The most frequent mistake on a command line has the words that Node's own runner prints.
+        // For the most common mistake on a command line, use the same wording as Node's upstream
+        // runner.
         fancy_regex::Error::ParseError(_, ParseError::UnclosedOpenParen) => {
             "missing ), unterminated subpattern".into()
         }
@@ -129,8 +135,8 @@ fn describe(error: &fancy_regex::Error) -> String {
 mod tests {
     use super::*;
 
-    /// A pattern, a text, and the result of `re.search(pattern, text, re.MULTILINE)`: the bytes of the match and of each
-    /// group.
+    /// A pattern, a text, and the result of `re.search(pattern, text, re.MULTILINE)`: the bytes of
+    /// the match and of each group.
     const FOUND: &[(&str, &str, &str)] = &[
         (r"a|ab", "xab", "1-2"),
         (r"(?:a|ab)(c|bcd)(d*)", "abcd", "0-4 1-4 4-4"),

@@ -1,8 +1,8 @@
 //! Finds the assertion or error that made a test fail, with its file and line.
 //!
-//! A judge knows only that a process "ended with exit code 1". The patterns in conf/reasons.toml
-//! say what test frameworks, engines and sanitizers print before they end so. All of this is for
-//! people: a reason never changes an outcome.
+//! A judge only knows that a process "exited with code 1". The patterns in conf/reasons.toml
+//! describe what test frameworks, engines and sanitizers print before exiting. Reasons are purely
+//! informational, and never change an outcome.
 
 use std::borrow::Cow;
 use std::slice;
@@ -15,18 +15,19 @@ use regex::bytes::Captures;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::text::constant_regex;
 
-/// The most characters of a message that is taken from an output.
+/// The maximum length, in characters, of a message extracted from the output.
 const MAX_MESSAGE: usize = 300;
-/// The number of frames after which a crash is named.
+/// The number of frames included in a crash's reason.
 const TOP_FRAMES: usize = 2;
-/// A shorter string in a test's source may begin a message by chance.
+/// The minimum length of a string literal to match against a message. A shorter one could match by
+/// chance.
 const MIN_LITERAL: usize = 3;
 
-/// All that is known of an attempt that failed or crashed.
+/// Everything known about an attempt that failed or crashed.
 pub struct FailedAttempt<'a> {
     /// The test.
     pub case: &'a TestCase,
-    /// What its process did.
+    /// The exit status and output of its process.
     pub output: &'a Output,
     /// The judge's explanation.
     pub why: &'a str,
@@ -34,9 +35,9 @@ pub struct FailedAttempt<'a> {
     pub difference: Option<&'a str>,
     /// The content of the expected file; empty if the test has none.
     pub expected: &'a [u8],
-    /// The content of the test's [own file](TestCase::source_file); empty if it has none.
+    /// The content of the test's [source file](TestCase::source_file); empty if it has none.
     pub source: &'a str,
-    /// The root of the tree, as the output names it.
+    /// The root of the checkout, as it appears in the output.
     pub root: &'a str,
 }
 
@@ -60,7 +61,8 @@ impl FailedAttempt<'_> {
         reason
     }
 
-    /// Cuts ` in FILE:LINE` off a message, with which some engines end each, and returns that place.
+    /// Removes the trailing ` in FILE:LINE` that some engines append to messages, and returns that
+    /// location.
     fn take_last_place(&self, message: &mut String) -> Option<SourceLine> {
         static PLACE: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
             error_report::constant_pattern(r" in (?<file>\S+\.m?js):(?<line>\d+)\z")
@@ -73,7 +75,8 @@ impl FailedAttempt<'_> {
         place
     }
 
-    /// Returns the judge's explanation. If that is about a line of the expected file, this is its place.
+    /// Returns the judge's explanation, located at the differing line of the expected file if there
+    /// is one.
     fn judges_reason(&self) -> Reason {
         let mut reason = Reason::parse(self.why);
         if reason.place.is_none() && !self.is_bare_exit() {
@@ -82,13 +85,14 @@ impl FailedAttempt<'_> {
         reason
     }
 
-    /// Returns the texts in which to look, the more telling one first.
+    /// Returns the output to search, most informative first.
     fn printed(&self) -> Vec<Cow<'_, [u8]>> {
         let stderr = as_plain_text(&self.output.stderr.bytes);
         let Some(difference) = self.difference else {
             return vec![stderr, as_plain_text(&self.output.stdout.bytes)];
         };
-        // An error that the expected file has too is no reason, so only added lines count.
+        // An error that is also in the expected file cannot be the reason, so only search added
+        // lines.
         let added = hunks(difference).filter_map(|line| line.strip_prefix('+'));
         let added = Cow::from(Vec::from_iter(added).join("\n").into_bytes());
         if self.is_bare_exit() {
@@ -98,35 +102,35 @@ impl FailedAttempt<'_> {
         }
     }
 
-    /// Whether the judge says no more than how the process ended.
+    /// Whether the judge's explanation is just the exit status.
     fn is_bare_exit(&self) -> bool {
-        let exit = self.output.exit;
-        self.why == format!("ended with {exit}") || self.why == format!("ended by {exit}")
+        self.why == self.output.exit.description()
     }
 
-    /// Whether an assertion in the output would say more than the judge does. The tests of webkit
-    /// print theirs and go on, so that the judge sees only a line that differs.
+    /// Whether an assertion in the output would be more informative than the judge's explanation.
+    /// webkit tests print failed assertions and continue, so the judge only sees a differing line.
     fn is_unexplained(&self) -> bool {
         self.is_bare_exit() || matches!(self.case.judge, Judge::Lines { .. })
     }
 
-    /// Returns the error that ended the test, or else the first assertion after which it went on.
+    /// Returns the error that terminated the test, or else the first non-fatal assertion failure.
     fn decisive_report<'t>(&self, printed: &'t [Cow<'_, [u8]>]) -> Option<ErrorReport<'t>> {
-        for pattern in error_report::own_patterns(self.case) {
+        for pattern in error_report::custom_patterns(self.case) {
             for text in printed {
-                if let Some(last) = error_report::own(slice::from_ref(&pattern), text).pop() {
+                if let Some(last) = error_report::custom(slice::from_ref(&pattern), text).pop() {
                     return Some(last);
                 }
             }
         }
         let is_unexplained = self.is_unexplained();
-        // The judge of test262 quotes the first error of a stream, which the test may have caught.
+        // The test262 judge quotes the first error in a stream, which the test may have caught, so
+        // look for a later error.
         let quoted = self.why.strip_prefix("uncaught ");
         if !is_unexplained && quoted.is_none() {
             return None;
         }
-        // The order of lines on two streams is not known. An error that is known to be fatal goes before one that the
-        // test may have caught.
+        // The relative order of lines on the two streams is unknown. Prefer an error that is known
+        // to be fatal to one that the test may have caught.
         let exit = self.output.exit;
         let ending = printed
             .iter()
@@ -136,7 +140,8 @@ impl FailedAttempt<'_> {
         if let Some(quoted) = quoted {
             return ending.filter(|ending| ending.comes_after(quoted));
         }
-        // An assertion after which a test can go on explains no signal, except the abort with which it is made fatal.
+        // A non-fatal assertion cannot explain a signal, except for the abort that is used to make
+        // it fatal.
         if ending.is_some() || self.output.crashed() {
             return ending;
         }
@@ -155,7 +160,7 @@ impl FailedAttempt<'_> {
         }
     }
 
-    /// Names a crash after the top frames of its stack, which the engine or a debugger has printed.
+    /// Describes a crash by the top frames of the stack trace from the engine or a debugger.
     fn crash(&self, printed: &[Cow<'_, [u8]>]) -> Option<Reason> {
         if !self.is_bare_exit() {
             return None;
@@ -173,14 +178,14 @@ impl FailedAttempt<'_> {
         })
     }
 
-    /// Returns the place in the groups `file` and `line`.
+    /// Returns the location captured by the `file` and `line` groups.
     fn captured_line(&self, found: &Captures<'_>) -> Option<SourceLine> {
         let file = group(found, "file")?.replace('\\', "/");
         let line = group(found, "line")?.parse().ok()?;
         let below_root = file
             .strip_prefix(&self.root.replace('\\', "/"))
             .and_then(|rest| rest.strip_prefix('/'));
-        // A compiler names files from the build's directory: `../../src/a.cc`.
+        // Compilers record paths relative to the build directory: `../../src/a.cc`.
         let file = below_root.unwrap_or(&file).trim_start_matches("../");
         if file.is_empty() || line == 0 {
             return None;
@@ -191,8 +196,9 @@ impl FailedAttempt<'_> {
         })
     }
 
-    /// Returns the line of the test with the longest string that begins the message, unless several
-    /// lines have it. The assertions of test262 and webkit have no stack, but quote an argument.
+    /// Finds the test line containing the longest string literal that is a prefix of the message,
+    /// unless there is a tie. test262 and webkit assertions have no stack trace, but they do quote
+    /// an argument.
     fn line_with_message(&self, message: &str) -> Option<SourceLine> {
         let file = self.case.source_file()?;
         let after_type = message
@@ -239,7 +245,7 @@ impl FailedAttempt<'_> {
                 line: *origins.get((start + offset).checked_sub(1)?)?,
             });
         }
-        // The difference counts only the lines that the judge compares.
+        // The diff's line numbers only count the lines that the judge compares.
         let skips_comments = matches!(
             self.case.judge,
             Judge::Template { .. } | Judge::Lines { comments: true, .. }
@@ -259,10 +265,11 @@ impl FailedAttempt<'_> {
     }
 }
 
-/// Returns the first line of the test's own file that a text names. In a stack, that is the call of
-/// the assertion, below the frames of the harness.
+/// Returns the first line of the test's source file that `text` mentions. In a stack trace, that is
+/// the call to the assertion, below the harness's frames.
 pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
-    // A message may name any line, and the frames of generated code have lines that are not the file's.
+    // An error message may mention any line, and frames in generated code have line numbers that do
+    // not refer to the file.
     static MISLEADING: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
         error_report::constant_pattern(r"Error: .*|\(eval at .*|at anonymous \(.*")
     });
@@ -275,8 +282,8 @@ pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
     })
 }
 
-/// Replaces the directories in which a slot keeps the files of its test by `$TMPDIR`. They have another name in each
-/// run, and are gone when a report is read.
+/// Replaces a slot's scratch directories with `$TMPDIR`. Their names change with every run, and
+/// they no longer exist when a report is read.
 pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
     static SCRATCH: LazyLock<regex::Regex> = LazyLock::new(|| {
         let parent = r#"(?:[A-Z]:)?(?:\$TMPDIR)?(?:[/\\][^\s'"`:/\\]+)*[/\\]"#;
@@ -287,12 +294,12 @@ pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
     SCRATCH.replace_all(text, "$$TMPDIR")
 }
 
-/// Returns the lines of a difference without its title and the names of its two sides.
+/// Returns the lines of a diff, without its title and file headers.
 pub fn hunks(difference: &str) -> impl Iterator<Item = &str> {
     difference.lines().skip(3)
 }
 
-/// Whether a difference compares standard error.
+/// Whether a diff is for stderr.
 pub fn is_about_stderr(difference: &str) -> bool {
     let actual = difference.lines().nth(2);
     actual.is_some_and(|side| side.contains("stderr"))
@@ -301,14 +308,15 @@ pub fn is_about_stderr(difference: &str) -> bool {
 /// A line of a native stack, from a debugger, a sanitizer or an engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NativeFrame {
-    /// The function; `None` if it is unknown, or only delivers or reports a crash.
+    /// The function name. `None` if it is unknown, or if the function only raises or reports the
+    /// crash.
     pub function: Option<String>,
-    /// The place in the source. Of an absolute path, only the file's name is kept.
+    /// The source location. An absolute path is reduced to its file name.
     pub place: Option<SourceLine>,
 }
 
 impl NativeFrame {
-    /// Reads a line, if it is a frame.
+    /// Parses a line as a stack frame.
     pub fn parse(line: &str) -> Option<Self> {
         let found = error_report::frame(line.as_bytes())?;
         let function = group(&found, "function").filter(|_| error_report::is_informative(&found));
@@ -330,15 +338,15 @@ impl NativeFrame {
     }
 }
 
-/// Returns the first frames of a native stack that say where a crash happened, if there are any.
+/// Returns the topmost informative frames of a native stack trace, if there are any.
 fn top_frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
     let frames = error_report::frames(text)?.into_iter();
     let informative = frames.filter(error_report::is_informative);
     Some(informative.take(TOP_FRAMES).collect())
 }
 
-/// Whether the process has printed a native stack that names functions, so that no debugger need
-/// look at its crash.
+/// Whether the process printed a symbolised native stack trace, in which case no debugger is
+/// needed.
 pub fn has_native_stack(output: &Output) -> bool {
     static SANITIZER: LazyLock<regex::Regex> = LazyLock::new(|| constant_regex(r"(?m)^ +#0 "));
     [&output.stderr, &output.stdout]

@@ -1,4 +1,4 @@
-//! Keeps the compiled patterns of suites and hosts from test to test.
+//! Caches the compiled patterns of suites and hosts across tests.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -9,14 +9,15 @@ use regex::Regex;
 use crate::search::MAX_COMPILED_BYTES;
 use crate::text::output_regex;
 
-/// The most patterns that are kept. Some name their test, and are never used again.
+/// The maximum number of cached patterns. Some contain a test's name, and are never reused.
 const MAX_KEPT: usize = 32;
 
-/// The patterns that one thread has compiled. Compiling one takes longer than a short test runs.
+/// A per-thread cache of compiled patterns. Compiling one can take longer than running a short
+/// test.
 #[derive(Debug, Default)]
 pub struct RegexCache(RefCell<HashMap<(String, Anchors), Arc<Regex>>>);
 
-/// Where `^` and `$` match, unless a pattern says so itself.
+/// Where `^` and `$` match, unless the pattern overrides this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Anchors {
     Text,
@@ -24,7 +25,7 @@ pub(super) enum Anchors {
 }
 
 impl RegexCache {
-    /// Returns the regular expression of a pattern for output.
+    /// Compiles a pattern for matching output, or returns it from the cache.
     pub(super) fn get(&self, pattern: &str, anchors: Anchors) -> Result<Arc<Regex>, regex::Error> {
         let mut kept = self.0.borrow_mut();
         let key = (pattern.to_owned(), anchors);

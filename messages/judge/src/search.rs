@@ -1,9 +1,9 @@
-//! Regular expressions that are matched against a text while the text goes by.
+//! Streaming regular expression search.
 //!
-//! The crate `regex` needs the whole text in memory. The automata below it do not: they take one byte after the other,
-//! and need the same memory for a text of any length. They tell where the first match ends, but not where it begins.
-//! So the last part of the text is kept, and `regex` finds the match in that. Patterns with `\b` are searched in another
-//! way from the first character on that is not ASCII: see [`WindowSearch`].
+//! The `regex` crate needs the whole input in memory. Its underlying automata do not: they consume
+//! one byte at a time in constant memory. They report where the first match ends but not where it
+//! starts, so we buffer the most recent text and let `regex` find the match in that. Patterns with
+//! `\b` switch to a different strategy at the first non-ASCII character: see [`WindowSearch`].
 
 use regex::{Captures, Regex};
 use regex_automata::Input;
@@ -17,18 +17,19 @@ use crate::printed::TooLong;
 use crate::text::{output_regex, pattern_of, with_any_line_end};
 
 /// Number of bytes that are kept before the end of a match.
-const BEFORE: usize = 64 << 10;
+const BYTES_BEFORE_MATCH: usize = 64 << 10;
 
-/// Number of bytes that are kept after it: explanations show the rest of the line.
-const AFTER: usize = 4 << 10;
+/// Number of bytes that are kept after a match, because explanations show the rest of the line.
+const BYTES_AFTER_MATCH: usize = 4 << 10;
 
-/// The maximum compiled size of a pattern in bytes: it may come from another machine.
+/// The maximum compiled size of a pattern in bytes. A limit is needed because patterns may come
+/// from another machine.
 pub(super) const MAX_COMPILED_BYTES: usize = 1 << 20;
 
 /// The first match of a pattern.
 pub(super) struct First<'t> {
     pub(super) captures: Captures<'t>,
-    /// The text around it.
+    /// The text around the match.
     pub(super) text: &'t str,
 }
 
@@ -36,13 +37,13 @@ pub(super) struct First<'t> {
 #[derive(Default)]
 pub(super) struct Searches {
     searches: Vec<Search>,
-    /// The last part of the text, and the number of bytes before it.
+    /// The most recent text, and its offset in the stream.
     recent: String,
     before: u64,
 }
 
 impl Searches {
-    /// With `multi_line`, `^` and `$` match at line ends in each pattern.
+    /// Creates the searches. With `multi_line`, `^` and `$` match at line ends in each pattern.
     pub(super) fn new(patterns: Vec<String>, multi_line: bool) -> Self {
         let searches = patterns
             .into_iter()
@@ -57,12 +58,15 @@ impl Searches {
         self.searches.is_empty()
     }
 
-    /// Takes the next piece of the text.
+    /// Processes the next chunk.
     pub(super) fn read(&mut self, piece: &str) {
         if self.searches.iter().all(|search| search.excerpt.is_some()) {
             return;
         }
-        let old = boundary(&self.recent, self.recent.len().saturating_sub(BEFORE));
+        let old = boundary(
+            &self.recent,
+            self.recent.len().saturating_sub(BYTES_BEFORE_MATCH),
+        );
         self.recent.drain(..old);
         self.before += old as u64;
         let start = self.before + self.recent.len() as u64;
@@ -73,7 +77,7 @@ impl Searches {
         }
     }
 
-    /// Ends the text.
+    /// Signals the end of the input.
     pub(super) fn finish(&mut self) {
         let end = self.before + self.recent.len() as u64;
         for search in &mut self.searches {
@@ -93,8 +97,8 @@ impl Searches {
         if search.end.is_none() {
             return Ok(None);
         }
-        // The automaton knows only where the match ends. `regex` finds its start and its groups in the text that was kept
-        // around that place. It finds no match with that end if the start lies before the kept text.
+        // The automaton only reports where the match ends. Run `regex` on the saved excerpt to find
+        // its start and groups. This fails if the match starts before the excerpt.
         let found = search.excerpt.as_ref().and_then(|(text, end)| {
             let ends_there = |found: &Captures<'_>| found.get_match().end() == *end;
             Some(First {
@@ -111,7 +115,7 @@ impl Searches {
             .searches
             .iter()
             .find(|search| search.pattern == pattern);
-        let unreadable = || TooLong(format!("{pattern:?} needs all of it at once"));
+        let unreadable = || TooLong(format!("{pattern:?} needs the full output"));
         search
             .filter(|search| search.status != Status::Unreadable)
             .ok_or_else(unreadable)
@@ -126,25 +130,25 @@ struct Search {
     cache: Cache,
     state: LazyStateID,
     status: Status,
-    /// Searches in place of the automaton.
+    /// The fallback search, used instead of the automaton if set.
     window: Option<Box<WindowSearch>>,
-    /// Where the first match ends in the text, as far as is known.
+    /// The end offset of the best match so far.
     end: Option<u64>,
-    /// The text around the end of the first match, and where in it that is.
+    /// The text around the end of the first match, and the offset of that end within it.
     excerpt: Option<(String, usize)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Status {
-    /// What comes next can change the result.
+    /// More input can still change the result.
     Open,
     Decided,
-    /// The automaton cannot read this text, and nothing else does.
+    /// Neither the automaton nor the fallback can search this input.
     Unreadable,
 }
 
 impl Search {
-    /// `None` if the pattern cannot be used.
+    /// Returns `None` if the pattern is invalid or too large.
     fn new(pattern: String, multi_line: bool) -> Option<Self> {
         let automaton = DFA::builder()
             .configure(
@@ -177,8 +181,8 @@ impl Search {
         })
     }
 
-    /// Takes the next piece of the text, which begins at `start`. `recent` is the last part of the text with this piece,
-    /// after the first `before` bytes.
+    /// Processes the next chunk, which is at offset `start`. `recent` is the buffered text
+    /// including this chunk, and `before` is its offset.
     fn read(&mut self, piece: &str, start: u64, recent: &str, before: u64) {
         if self.status == Status::Open
             && let Some(window) = &mut self.window
@@ -194,8 +198,8 @@ impl Search {
             let next = self.automaton.next_state(&mut self.cache, self.state, byte);
             self.enter(next.ok(), at);
         }
-        // The automaton gives up where a `\b` meets a character that is not ASCII. It has decided nothing so far, so the
-        // window takes over, and searches the recent text again.
+        // The automaton quits when a pattern with `\b` meets a non-ASCII character. Nothing is
+        // decided yet, so switch to the window search and rescan the buffered text.
         if self.status == Status::Unreadable
             && let Some(window) =
                 WindowSearch::new(&self.pattern, self.multi_line, recent, before == 0)
@@ -206,7 +210,7 @@ impl Search {
         }
     }
 
-    /// Notes the first match of the window.
+    /// Records the window search's first match.
     fn found(&mut self, found: Option<(String, usize)>, at: u64) {
         if found.is_some() {
             self.status = Status::Decided;
@@ -230,7 +234,7 @@ impl Search {
         }
     }
 
-    /// Enters the next state. An automaton tells of a match one step after its end `at`.
+    /// Moves to the next state. The automaton reports a match one step after its end, `at`.
     fn enter(&mut self, state: Option<LazyStateID>, at: u64) {
         match state {
             Some(state) if !state.is_tagged() => self.state = state,
@@ -243,8 +247,9 @@ impl Search {
         }
     }
 
-    /// Keeps what is around the end of the first match, once that is known and enough of the text follows it, or once
-    /// the text has `ended`. `recent` is the last part of the text, after the first `before` bytes.
+    /// Saves an excerpt around the end of the first match, once the match is final and enough text
+    /// follows it, or once the input has `ended`. `recent` is the buffered text, and `before` is
+    /// its offset.
     fn keep(&mut self, recent: &str, before: u64, ended: bool) {
         if self.excerpt.is_some() {
             return;
@@ -258,37 +263,40 @@ impl Search {
         else {
             return;
         };
-        if ended || self.status == Status::Decided && recent.len() >= end + AFTER {
-            let start = boundary(recent, end.saturating_sub(BEFORE));
-            let text = &recent[start..boundary(recent, end + AFTER)];
+        if ended || self.status == Status::Decided && recent.len() >= end + BYTES_AFTER_MATCH {
+            let start = boundary(recent, end.saturating_sub(BYTES_BEFORE_MATCH));
+            let text = &recent[start..boundary(recent, end + BYTES_AFTER_MATCH)];
             self.excerpt = Some((text.to_owned(), end - start));
         }
     }
 }
 
-/// Searches in place of an automaton, which knows word boundaries (`\b`) only between ASCII characters.
+/// A fallback for the automaton, which only supports word boundaries (`\b`) between ASCII
+/// characters.
 ///
-/// The text is searched part by part. The parts overlap, so that a match is found wherever it begins, unless it is longer
-/// than [`BEFORE`].
+/// Searches overlapping windows of the input, so it finds any match that is no longer than
+/// [`BYTES_BEFORE_MATCH`].
 struct WindowSearch {
     regex: Regex,
-    /// The last part of the text.
+    /// The current window.
     text: String,
-    /// Where in it a match may begin: not at its start, where the character before is missing.
+    /// The earliest offset at which a match may start. Once text has been dropped, the first
+    /// character only provides context.
     from: usize,
-    /// The number of bytes of it that were searched already.
+    /// The number of bytes in the window that have already been searched.
     searched: usize,
-    /// For each ASCII character, whether a match can contain it; `None` if every match is short anyway.
+    /// For each ASCII character, whether a match can contain it; `None` if every match is short
+    /// anyway.
     alphabet: Option<[bool; 128]>,
-    /// The number of bytes since the last one that no match can contain, and whether that ever reached [`BEFORE`].
+    /// The length of the current run of bytes that a match could contain.
     stretch: usize,
-    /// Whether the text had room for a match that is too long to be found.
+    /// Whether the input could have contained a match that is too long to find.
     may_have_missed: bool,
 }
 
 impl WindowSearch {
-    /// Begins with `text`, the last part of what has gone by. `whole` tells whether nothing came before it. `None` if the
-    /// pattern cannot be used.
+    /// Starts with `text`, the most recent input. `whole` indicates whether that is all the input
+    /// so far. Returns `None` if the pattern is invalid or too large.
     fn new(pattern: &str, multi_line: bool, text: &str, whole: bool) -> Option<Self> {
         let mut regex = output_regex(pattern);
         let regex = regex
@@ -301,7 +309,7 @@ impl WindowSearch {
         let is_short = parsed
             .properties()
             .maximum_len()
-            .is_some_and(|longest| longest < BEFORE - AFTER);
+            .is_some_and(|longest| longest < BYTES_BEFORE_MATCH - BYTES_AFTER_MATCH);
         let alphabet =
             (!is_short).then(|| std::array::from_fn(|byte| can_contain(&parsed, byte as u8)));
         let mut search = Self {
@@ -322,35 +330,35 @@ impl WindowSearch {
             return;
         };
         for byte in piece.bytes() {
-            // A match that is too long for the window needs a stretch of that length of characters that it can contain.
-            // If there is none, "not found" is certain.
+            // A match that is too long for the window requires an equally long run of characters
+            // that the pattern can match. Without such a run, "not found" is conclusive.
             self.stretch = if alphabet.get(usize::from(byte)) == Some(&false) {
                 0
             } else {
                 self.stretch + 1
             };
-            self.may_have_missed |= self.stretch >= BEFORE - AFTER;
+            self.may_have_missed |= self.stretch >= BYTES_BEFORE_MATCH - BYTES_AFTER_MATCH;
         }
     }
 
-    /// Takes the next piece of the text. Returns the first match as soon as it is known: the text around it, and where in
-    /// that it ends.
+    /// Processes the next chunk. Once the first match is final, returns an excerpt and the offset
+    /// of the match's end within it.
     fn read(&mut self, piece: &str) -> Option<(String, usize)> {
         self.measure(piece);
         self.text.push_str(piece);
-        if self.text.len() < self.searched + BEFORE {
+        if self.text.len() < self.searched + BYTES_BEFORE_MATCH {
             return None;
         }
         let unsettled = match self.search(false) {
             Ok(found) => return Some(found),
             Err(start) => start,
         };
-        // The window keeps its last part, since a match may begin there, and also a match that is not settled. One more
-        // character stays before that, so that `\b` and `^` see what precedes the match.
+        // Keep the end of the window, where a match may start, and any match that is not final yet.
+        // Keep one more character before that, as context for `\b` and `^`.
         let old = self
             .text
             .len()
-            .saturating_sub(BEFORE)
+            .saturating_sub(BYTES_BEFORE_MATCH)
             .min(unsettled.saturating_sub(1));
         let old = (0..=old)
             .rev()
@@ -364,20 +372,26 @@ impl WindowSearch {
         None
     }
 
-    /// Returns the first match, or where one may begin that is not settled.
+    /// Returns the first match if it is final, or else the offset at which one may start.
     fn search(&self, ended: bool) -> Result<(String, usize), usize> {
         let found = self
             .regex
             .find_at(&self.text, self.from)
             .ok_or(self.text.len())?;
         let end = found.end();
-        // What follows may still change the match, unless it is very long already.
-        if !ended && self.text.len() < end + AFTER && self.text.len() < 4 * BEFORE {
+        // More input may still change the match, unless it is already very long.
+        if !ended
+            && self.text.len() < end + BYTES_AFTER_MATCH
+            && self.text.len() < 4 * BYTES_BEFORE_MATCH
+        {
             return Err(found.start());
         }
-        let start = boundary(&self.text, end.saturating_sub(BEFORE).min(found.start()));
+        let start = boundary(
+            &self.text,
+            end.saturating_sub(BYTES_BEFORE_MATCH).min(found.start()),
+        );
         Ok((
-            self.text[start..boundary(&self.text, end + AFTER)].to_owned(),
+            self.text[start..boundary(&self.text, end + BYTES_AFTER_MATCH)].to_owned(),
             end - start,
         ))
     }
@@ -397,17 +411,17 @@ fn can_contain(pattern: &Hir, byte: u8) -> bool {
     }
 }
 
-/// The first end of a character from `at` on.
+/// Returns the first character boundary at or after `at`.
 fn boundary(text: &str, at: usize) -> usize {
     (at..text.len())
         .find(|at| text.is_char_boundary(*at))
         .unwrap_or(text.len())
 }
 
-/// Searches a text that comes in pieces for a whole word: `SyntaxError`, not `MySyntaxErrors`.
+/// A streaming search for a whole word: `SyntaxError`, but not `MySyntaxErrors`.
 pub(super) struct WordSearch<'a> {
     word: &'a str,
-    /// The beginning of the last word, long enough to tell it from `word`.
+    /// A prefix of the current word, long enough to distinguish it from `word`.
     last: String,
     found: bool,
 }
@@ -421,7 +435,7 @@ impl<'a> WordSearch<'a> {
         }
     }
 
-    /// Takes the next piece of the text.
+    /// Processes the next chunk.
     pub(super) fn read(&mut self, piece: &str) {
         for char in piece.chars() {
             if !(char.is_alphanumeric() || matches!(char, '_' | '$')) {
@@ -433,7 +447,7 @@ impl<'a> WordSearch<'a> {
         }
     }
 
-    /// Whether the text has the word.
+    /// Returns whether the word was found.
     pub(super) fn finish(self) -> bool {
         self.found || self.last == self.word
     }
@@ -460,7 +474,7 @@ mod tests {
 
     #[test]
     fn a_word_is_found_anywhere_in_a_long_text() {
-        let filler = "é ".repeat(BEFORE);
+        let filler = "é ".repeat(BYTES_BEFORE_MATCH);
         for (before, word, after) in [
             ("", "wörter", ""),
             (&filler, "wörter", &filler),
@@ -481,7 +495,7 @@ mod tests {
 
     #[test]
     fn a_match_between_two_parts_is_found_whole() {
-        let filler = "é ".repeat(BEFORE / 3 - 1);
+        let filler = "é ".repeat(BYTES_BEFORE_MATCH / 3 - 1);
         let long = "x".repeat(1000);
         assert_eq!(
             found(r"\bx+\b", &[&filler, "xx", &long, " ", &filler, &filler])

@@ -1,48 +1,51 @@
-//! The message suite: stdout against a template (V8 9.2 and 13.8 `outproc/message.py`).
+//! The judge for the message suite, which matches stdout against a template (V8 9.2 and 13.8
+//! `outproc/message.py`).
 
 use flotilla_messages::{Exit, TemplateRules};
 use regex::Regex;
 
 use crate::judging::exit_failure;
-use crate::line_reader::{Comparison, LineJudge, WHOLE};
+use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::{CheckResult, TooLong};
 use crate::text::{quoted, rstrip, strip};
 
 /// Why a line of a template cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TemplateError {
-    /// The line has a `%` that means nothing.
+    /// The line contains an unescaped `%`.
     #[error("'%' must be doubled or begin %(basename)s, in {}", quoted(.0))]
     LonePercent(String),
     /// The line is too long for a regular expression.
-    #[error("cannot be made a pattern: {0}")]
+    #[error("cannot be compiled as a pattern: {0}")]
     Pattern(#[from] regex::Error),
 }
 
-/// What is wrong with the exit code of a test that must fail (`fails`) or must not.
+/// Returns a failure reason if the exit status is wrong. `fails` indicates whether the test must
+/// fail.
 pub(super) fn wrong_exit(exit: Exit, fails: bool) -> Option<String> {
     match (exit_failure(exit), fails) {
         (Some(why), false) => Some(why),
-        (None, true) => Some("ended with exit code 0, but must end with an error".into()),
+        (None, true) => Some("exited with code 0, but must fail".into()),
         _ => None,
     }
 }
 
 /// Compares the lines of stdout with those of a template.
 ///
-/// In a template line `*` matches any text, `{NUMBER}` a number and `{ADDRESS}` an address; `%(basename)s` is the
-/// file's name and `%%` a `%`. Lines that start with `#` and blank lines are ignored.
+/// In a template line `*` matches any text, `{NUMBER}` a number and `{ADDRESS}` an address;
+/// `%(basename)s` is the file's name and `%%` a `%`. Lines that start with `#` and blank lines are
+/// ignored.
 pub(super) struct TemplateLines<'a> {
     comparison: Comparison<'a>,
     basename: &'a str,
     rules: &'a TemplateRules,
-    /// The number of the first line that cannot be matched, because it was not held as a whole.
+    /// The number of the first line that was too long to buffer, and so cannot be matched.
     too_long: Option<usize>,
 }
 
 impl<'a> TemplateLines<'a> {
     pub(super) fn new(template: &'a [u8], basename: &'a str, rules: &'a TemplateRules) -> Self {
-        let comparison = Comparison::new(WHOLE, expected_lines(template));
+        let comparison = Comparison::new(OUTPUT_LABEL, expected_lines(template));
         Self {
             comparison,
             basename,
@@ -109,7 +112,8 @@ pub(super) fn pattern(
     wildcards(&text, &words)
 }
 
-/// An anchored regular expression for `text`, in which `*` matches anything and each of `more` its expression.
+/// Builds an anchored regular expression for `text`, in which `*` matches anything. `more` maps
+/// additional placeholders to their patterns.
 pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, TemplateError> {
     // As in V8 and Node, wildcards are recognised in the escaped text.
     let source = regex::escape(text).replace(r"\*", ".*");
@@ -119,7 +123,7 @@ pub(super) fn wildcards(text: &str, more: &[(&str, &str)]) -> Result<Regex, Temp
     Ok(Regex::new(&format!(r"\A{source}\z"))?)
 }
 
-/// Python's `%` operator with a dictionary, as far as the files use it: `%(basename)s` and `%%`.
+/// Implements the subset of Python's `%` formatting that templates use: `%(basename)s` and `%%`.
 pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, TemplateError> {
     let mut out = String::with_capacity(line.len());
     let mut rest = line;
@@ -140,7 +144,8 @@ pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, Template
     Ok(out)
 }
 
-/// Whether a line of output is excluded from the comparison: blank lines, and those that valgrind and Android add.
+/// Whether a line of output is excluded from the comparison: blank lines, and those that valgrind
+/// and Android add.
 pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
     strip(line).is_empty()
         || ["==", "**", "ANDROID"]

@@ -1,4 +1,5 @@
-//! test262 on any engine: the rules of INTERPRETING.md, and how an engine's shell reports an uncaught error.
+//! The judge for test262 on any engine. Implements the rules in INTERPRETING.md, using the host's
+//! patterns to recognise uncaught errors.
 
 use std::sync::LazyLock;
 
@@ -15,21 +16,22 @@ use crate::text::{constant_regex, quoted};
 
 /// What an asynchronous test prints when it completes.
 const COMPLETE: &str = "Test262:AsyncTestComplete";
-/// The prefix of an asynchronous test's message that it has failed.
+/// The prefix of an asynchronous test's failure message.
 const FAILURE: &str = "Test262:AsyncTestFailure:";
 
 /// The only error that can come from the parser or from linking modules.
 const SYNTAX_ERROR: &str = "SyntaxError";
 
-/// The line by which the harness reports that it is loaded. An engine that does not parse the harness may show the statement that would have printed it.
+/// Matches the line that the harness prints once it has loaded. The match is anchored because an
+/// engine that fails to parse the harness may echo the statement that prints it.
 pub(super) static LOADED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(&format!(r"(?m)^{HARNESS_LOADED}$")));
 
-/// The mark of a test's end. The test may have left a line unfinished before it.
+/// Matches the end-of-test marker. It may follow an unterminated line of the test's output.
 pub(super) static ENDED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
 
-fn phase_by_signs(
+fn phase_from_patterns(
     signs: &PhaseSigns,
     report: &str,
     regexes: &RegexCache,
@@ -49,25 +51,25 @@ fn phase_by_signs(
     Ok(None)
 }
 
-/// Why a host's patterns for errors cannot be used.
+/// An invalid error pattern in a host's configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum HostPatternError {
     /// A pattern is malformed or too large.
     #[error("the host's pattern for errors: {0}")]
     Invalid(#[from] regex::Error),
-    /// The pattern cannot tell the type of an error.
+    /// The pattern does not capture the error's type.
     #[error("the pattern for errors has no group 'type': (?P<type>...)")]
     NoTypeGroup,
 }
 
-/// A host's patterns for errors, and where they are compiled.
+/// A host's error patterns, with the cache used to compile them.
 #[derive(Clone, Copy)]
 pub(super) struct HostPatterns<'a> {
     pub(super) uncaught: &'a Uncaught,
     pub(super) regexes: &'a RegexCache,
 }
 
-/// What a shell reports when it ends.
+/// What a shell reports when it exits with an error.
 enum ShellReport {
     Error(ReportedError),
     /// A promise was rejected and not handled.
@@ -79,18 +81,18 @@ struct ReportedError {
     kind: String,
     phase: Option<Phase>,
     line: String,
-    /// Whether the name had the [`ERROR_TAG`].
+    /// Whether the error's name had the [`ERROR_TAG`] prefix.
     is_tagged: bool,
 }
 
-/// Checks that a host's patterns for errors are usable.
+/// Validates a host's error patterns.
 ///
 /// # Errors
-/// What is wrong with one of them.
+/// Fails if a pattern is invalid, or if there is no `type` group.
 pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), HostPatternError> {
     let regexes = RegexCache::default();
     if let Some(phases) = &uncaught.phases {
-        phase_by_signs(phases, "", &regexes)?;
+        phase_from_patterns(phases, "", &regexes)?;
     }
     let has_type = regexes
         .get(&uncaught.pattern, Anchors::Text)?
@@ -117,13 +119,15 @@ fn phase_of_error(
         return None;
     }
     let report = &text[captures.get_match().start()..];
-    phase_by_signs(host.uncaught.phases.as_ref()?, report, host.regexes).unwrap_or_else(|error| {
-        log::debug!("the phase of an error is unknown: {error}");
-        None
-    })
+    phase_from_patterns(host.uncaught.phases.as_ref()?, report, host.regexes).unwrap_or_else(
+        |error| {
+            log::debug!("the phase of an error is unknown: {error}");
+            None
+        },
+    )
 }
 
-/// What the shell reports. The first match on stderr counts, otherwise the first on stdout.
+/// Finds the shell's error report: the first match on stderr, or else the first on stdout.
 fn find_report<'t>(
     host: HostPatterns<'_>,
     pattern: &Regex,
@@ -142,7 +146,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     let First { captures, text } = found;
     let line_at = |start: usize| text[start..].lines().next().unwrap_or_default().to_owned();
     if let Some(kind) = captures.name("type") {
-        // A group such as `[^:\n]*` takes the CR of a line's end.
+        // A group such as `[^:\n]*` also captures the CR of a CR LF, so strip it.
         let name = kind.as_str().trim_end_matches('\r');
         let untagged = name.strip_prefix(ERROR_TAG);
         let name = untagged.unwrap_or(name);
@@ -153,7 +157,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
             0
         };
         let line = line_at(kind.start() + tag_length);
-        // A loose pattern takes the harness's mark for an error named `Test262`.
+        // A loose pattern can mistake the harness's marker for an error named `Test262`.
         if line == HARNESS_LOADED {
             return None;
         }
@@ -179,8 +183,8 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     }))
 }
 
-/// Why the test fails, if it does. `completion` is what is wrong with the mark of its end, or with the messages of an
-/// asynchronous test.
+/// Returns the failure reason, if any. `completion` checks the end-of-test marker, or an
+/// asynchronous test's messages.
 pub(super) fn failure<'t>(
     exit: Exit,
     stdout: &Printed<'t>,
@@ -192,7 +196,7 @@ pub(super) fn failure<'t>(
 ) -> CheckResult {
     let ended_normally = || match negative {
         Some(Negative { phase, kind }) => Ok(Some(format!(
-            "expected a {kind} (phase {phase}), but it ended without an error"
+            "expected a {kind} (phase {phase}), but it exited without an error"
         ))),
         None => completion(),
     };
@@ -203,20 +207,22 @@ pub(super) fn failure<'t>(
         Ok(pattern) => pattern,
         Err(error) => return Ok(Some(HostPatternError::from(error).to_string())),
     };
-    // Some shells exit with an error code after an unhandled rejection, which is no error in the language. The test is then
-    // judged as if it had ended well, unless a signal ended it.
+    // Some shells exit with a non-zero code after an unhandled rejection, which the language does
+    // not consider an error. Judge the test as if it had exited normally, unless it was killed by a
+    // signal.
     let found = match find_report(host, &pattern, [stderr, stdout])? {
         Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => return ended_normally(),
         Some(ShellReport::Error(found)) => Some(found),
         _ => None,
     };
-    // A negative test needs its own error. If the harness has not reported that it is loaded, the error may be the
-    // harness's, and a broken harness would pass every test that expects a SyntaxError.
+    // A negative test must throw the error itself. If the harness did not report that it loaded,
+    // the error may come from the harness, and a broken harness would pass every test that expects
+    // a SyntaxError.
     Ok(match (negative, found) {
         (Some(_), Some(found))
             if harness != HarnessReport::Silent && !stdout.matches(&LOADED)? =>
         {
-            Some(before_the_test(&found, harness))
+            Some(describe_harness_error(&found, harness))
         }
         (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught, harness),
         (Some(Negative { kind, .. }), None) => Some(format!(
@@ -230,8 +236,9 @@ pub(super) fn failure<'t>(
     })
 }
 
-/// Whether the output of a failed test says why it has failed: it names an uncaught error, has the message of an
-/// asynchronous failure, or is that of a negative test without an error. Otherwise, the engine may not have run the test.
+/// Whether a failed test's output explains the failure: it shows an uncaught error or an
+/// asynchronous failure message, or a negative test exited without an error. If not, the engine may
+/// never have run the test.
 pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool {
     let Judge::Test262 {
         negative, uncaught, ..
@@ -249,14 +256,19 @@ pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool
     pattern.is_match(&output.stderr.text()) || pattern.is_match(&stdout)
 }
 
-/// Why a test that must mark its end fails, if the mark is missing.
+/// Returns a failure reason if the end-of-test marker is missing.
 pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> CheckResult {
     let is_early = !stdout.matches(&ENDED)?;
-    Ok(is_early.then(|| format!("the engine ended with {exit} before the end of the test")))
+    Ok(is_early.then(|| {
+        format!(
+            "the engine {} before the end of the test",
+            exit.verb_phrase()
+        )
+    }))
 }
 
-/// Describes an error that came before the harness had been evaluated.
-fn before_the_test(found: &ReportedError, harness: HarnessReport) -> String {
+/// Describes an error thrown before the harness finished loading.
+fn describe_harness_error(found: &ReportedError, harness: HarnessReport) -> String {
     let line = shortened(&found.line);
     let is_from_parser = found.kind == SYNTAX_ERROR && found.phase != Some(Phase::Runtime);
     if harness == HarnessReport::Joined && is_from_parser {
@@ -266,7 +278,7 @@ fn before_the_test(found: &ReportedError, harness: HarnessReport) -> String {
     }
 }
 
-/// How the error that ended a test differs from the expected one.
+/// Describes how the uncaught error differs from the expected one, if it does.
 fn mismatch(
     found: &ReportedError,
     negative: &Negative,
@@ -280,7 +292,8 @@ fn mismatch(
             shortened(&found.line)
         ));
     }
-    // If the harness and the test are one program, the harness's report shows that both have been parsed.
+    // If the harness and test are one program, the harness's marker proves that both were parsed,
+    // so the error cannot come from the parser.
     let may_be_from_parser = kind == SYNTAX_ERROR && harness != HarnessReport::Joined;
     match found.phase {
         None if *phase == Phase::Runtime && may_be_from_parser => Some(format!(
@@ -288,17 +301,17 @@ fn mismatch(
             shortened(&found.line)
         )),
         Some(other) if other != *phase => Some(format!(
-            "the {kind} came in phase {other}, expected phase {phase}"
+            "the {kind} was thrown in phase {other}, expected phase {phase}"
         )),
         _ if uncaught.tagged && !found.is_tagged => Some(format!(
-            "expected a {kind}, but the uncaught value only reads like one: {}",
+            "expected a {kind}, but the uncaught value only looks like one: {}",
             shortened(&found.line)
         )),
         _ => None,
     }
 }
 
-/// Looks for the messages of an asynchronous test. One of failure counts more than one of completion.
+/// Looks for an asynchronous test's messages. A failure takes precedence over completion.
 #[derive(Default)]
 pub(super) struct Completion {
     failure: Option<String>,
@@ -320,7 +333,7 @@ impl LineJudge for Completion {
     }
 }
 
-/// Removes a mark that ends a line, with that end. The mark is not the test's own output.
+/// Removes a marker and the line terminator after it, because it is not part of the test's output.
 pub(super) fn remove_mark(stdout: &mut Captured, mark: &str) {
     let tail_start = stdout.parts().0.len();
     let mut end = 0;
@@ -415,18 +428,18 @@ mod tests {
             };
             failure(&output, Some(&negative), false, &uncaught)
         };
-        assert_eq!(judged("Sealed_TypeError: x"), None);
+        assert_eq!(judged("Tagged_TypeError: x"), None);
         assert_eq!(
             judged("TypeError: x").unwrap(),
-            "expected a TypeError, but the uncaught value only reads like one: TypeError: x"
+            "expected a TypeError, but the uncaught value only looks like one: TypeError: x"
         );
         assert_eq!(
-            judged("Sealed_RangeError: x").unwrap(),
+            judged("Tagged_RangeError: x").unwrap(),
             "uncaught RangeError: x, expected a TypeError (phase runtime)"
         );
         assert_eq!(
             judged(HARNESS_LOADED).unwrap(),
-            "expected a TypeError, but the output reports no error (ended with exit code 1)"
+            "expected a TypeError, but the output reports no error (exited with code 1)"
         );
     }
 
@@ -448,7 +461,7 @@ mod tests {
             why("Uncaught TypeError: no\n", "", 1, None).unwrap(),
             "uncaught TypeError: no"
         );
-        assert_eq!(why("", "", 3, None).unwrap(), "ended with exit code 3");
+        assert_eq!(why("", "", 3, None).unwrap(), "exited with code 3");
     }
 
     #[test]
@@ -465,7 +478,7 @@ mod tests {
         );
         assert_eq!(
             why("Uncaught in runtime: SyntaxError", "", 1, syntax).unwrap(),
-            "the SyntaxError came in phase runtime, expected phase parse"
+            "the SyntaxError was thrown in phase runtime, expected phase parse"
         );
         let other = why("Uncaught TypeError: x\n", "", 1, syntax).unwrap();
         assert_eq!(
@@ -475,12 +488,13 @@ mod tests {
         assert!(
             why("", "", 0, syntax)
                 .unwrap()
-                .ends_with("it ended without an error")
+                .ends_with("it exited without an error")
         );
         assert!(why("", "", 1, syntax).unwrap().contains("reports no error"));
     }
 
-    /// A harness that the engine cannot load would otherwise satisfy every test that must fail to parse.
+    /// A harness that the engine cannot load would otherwise satisfy every test that must fail to
+    /// parse.
     #[test]
     fn an_error_of_the_harness_satisfies_no_negative_test() {
         let negative = Some(Negative {
@@ -669,7 +683,8 @@ mod tests {
         assert!(failure(&output, None, false, &qjs).is_some());
     }
 
-    /// QuickJS exits with code 1 after an unhandled promise rejection, which is not an error of the language.
+    /// QuickJS exits with code 1 after an unhandled promise rejection, which is not an error of the
+    /// language.
     #[test]
     fn an_unhandled_rejection_is_not_an_error() {
         let qjs = with_pattern(r"(?m)^(?P<rejection>Possibly unhandled)|^(?P<type>\w+): ");
@@ -693,7 +708,7 @@ mod tests {
         assert!(
             failure(&output, Some(&negative), false, &qjs)
                 .unwrap()
-                .ends_with("it ended without an error")
+                .ends_with("it exited without an error")
         );
         let over = ended("Test262:AsyncTestComplete\n", Exit::Code(1));
         assert_eq!(failure(&over, None, true, &qjs), None);

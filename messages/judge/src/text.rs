@@ -1,4 +1,4 @@
-//! Text split and stripped as in V8's runners (Python 2 byte strings).
+//! String and regex helpers. Splitting and stripping follow V8's runners (Python 2 byte strings).
 
 use std::convert::Infallible;
 
@@ -27,7 +27,8 @@ pub(super) fn rstrip(line: &[u8]) -> &[u8] {
     &line[..end]
 }
 
-/// `str.splitlines()`: lines end at `\n`, `\r` or `\r\n`; a final line ending does not begin another line.
+/// `str.splitlines()`: lines end at `\n`, `\r` or `\r\n`; a final line ending does not begin
+/// another line.
 pub(super) fn split_lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -49,12 +50,12 @@ pub(super) fn split_lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Whether two texts are equal as V8 reads them: all bytes that are not UTF-8 are the same.
+/// Whether two strings are equal after lossy UTF-8 decoding, which is how V8 compares them.
 pub(super) fn same_text(one: &[u8], other: &[u8]) -> bool {
     one == other || String::from_utf8_lossy(one) == String::from_utf8_lossy(other)
 }
 
-/// What stands for `$` in a regular expression for output.
+/// The replacement for `$` in patterns that match output.
 const ANY_LINE_END: &str = "(?:(?R:$)|$)";
 
 /// Returns the pattern of an [`output_regex`] as it was written.
@@ -62,13 +63,14 @@ pub(super) fn pattern_of(regex: &regex::Regex) -> String {
     regex.as_str().replace(ANY_LINE_END, "$")
 }
 
-/// Begins a regular expression for output, in which CR LF ends a line as LF does.
+/// Returns a regex builder for matching output, in which `$` matches before CR LF as well as LF.
 pub(super) fn output_regex(pattern: &str) -> regex::RegexBuilder {
     regex::RegexBuilder::new(&with_any_line_end(pattern))
 }
 
-/// Returns a pattern in which each `$` also matches before CR LF. With the flag `R` for the whole pattern, `.` would no longer
-/// match a CR, and a pattern for errors would miss one in a progress line. An invalid pattern stays as it is.
+/// Rewrites each `$` to also match before CR LF. Setting the `R` flag for the whole pattern would
+/// stop `.` from matching CR, so error patterns would miss an error in a progress line. An invalid
+/// pattern is returned unchanged.
 pub(super) fn with_any_line_end(pattern: &str) -> String {
     /// The offsets of the anchors `$`.
     struct LineEnds(Vec<usize>);
@@ -101,7 +103,7 @@ pub(super) fn with_any_line_end(pattern: &str) -> String {
     changed
 }
 
-/// Compiles a regular expression that is written in this crate.
+/// Compiles a hard-coded regular expression.
 #[expect(
     clippy::expect_used,
     reason = "the tests compile every constant pattern"

@@ -1,8 +1,9 @@
-//! The headings of `runner --help-all`. Subcommands choose the options that their help shows by these.
+//! The headings in `runner --help-all`. Subcommands also use them to select the options that their
+//! help shows.
 
-#![allow(missing_docs, reason = "each text is its own description")]
+#![allow(missing_docs, reason = "the values are self-explanatory")]
 
-pub const TREE: &str = "Tree and engine";
+pub const TREE: &str = "Checkout and engine";
 pub const SELECTION: &str = "Test selection";
 pub const EXECUTION: &str = "Execution";
 pub const REPEATS: &str = "Repeats and reruns";

@@ -1,39 +1,42 @@
-//! Declares each option once.
+//! Macros and types for declaring each option of `runner` and `peerd` exactly once.
 //!
-//! An option is a field of a struct that [`options!`] or [`option_group!`] declares, in the crate that uses it. The field
-//! has the option's help and its [`Rule`]. Everything else is derived from that: `--help` (through clap), the keys of
-//! `runner.toml` and `peerd.toml` with their JSON schemas, the names of environment variables, and, through [`Values`],
-//! the record of a run, the key of the history and the commands that `runner` prints.
+//! An option is a field of a struct declared with [`options!`] or [`option_group!`], in the crate
+//! that uses it. The field carries the option's help text and its [`Rule`]. From those are derived
+//! `--help` (through clap), the keys and JSON schemas of `runner.toml` and `peerd.toml`, and the
+//! environment variable names. [`Values`] provides the options in a run's record, the history key,
+//! and the commands that `runner` prints.
 
 pub mod heading;
 pub mod paths;
 mod values;
 
-pub use values::{Values, option_words, shortened, words_of};
+pub use values::{Values, args_for_option, long_option_args, shortened};
 
-/// Where an option may be set, how its value is merged with that of the layer below, and what it matters for.
+/// Where an option may be set, how it is merged with lower layers, and what it affects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
-    /// A list is appended to the one below instead of replacing it.
+    /// The list is appended to that of lower layers instead of replacing it.
     pub append: bool,
     /// A table whose entries are set individually: `log.levels.trust`.
     pub table: bool,
-    /// The command line does not have it, only files and variables.
+    /// Can only be set in files and environment variables, not on the command line.
     pub key_only: bool,
-    /// Only the command line has it.
+    /// Can only be set on the command line.
     pub typed_only: bool,
-    /// The value is a path that is typed relative to the current directory. It is made absolute, and printed as short as possible.
+    /// The value is a path, given relative to the current directory. It is stored as an absolute
+    /// path, and printed in its shortest form.
     pub path: bool,
-    /// The value is a name or a path. A path is printed as short as possible.
+    /// The value is a name or a path. A path is printed in its shortest form.
     pub name_or_path: bool,
-    /// The value is a path, which a checkout's `runner.toml` must keep below the root.
+    /// The value is a path that must be inside the root if a checkout's `runner.toml` sets it.
     pub below_root: bool,
-    /// The history keeps runs apart that differ in it. Seeds and limits do not have this, because each change would begin
-    /// a new history.
+    /// Runs that differ in this option have separate histories. Not set for seeds and limits,
+    /// because every change would start a new history.
     pub history: bool,
-    /// The option chooses tests, so it is part of the description of a run's selection.
+    /// The option selects tests, so it is included in the description of a run's selection.
     pub selects: bool,
-    /// The option shows something private to other machines, so a checkout's `runner.toml` must have mode 0600 to set it.
+    /// The option exposes private data to other machines, so a checkout's `runner.toml` must have
+    /// mode 0600 to set it.
     pub secret: bool,
     /// A checkout's `runner.toml` cannot set it.
     pub user_only: bool,
@@ -42,7 +45,7 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// The usual rule: a value replaces that of the layer below.
+    /// The default rule: a value replaces the one from lower layers.
     pub const REPLACE: Self = Self {
         append: false,
         table: false,
@@ -66,16 +69,16 @@ pub struct Declared {
     pub field: &'static str,
     /// Where it may be set, and how its values are merged.
     pub rule: Rule,
-    /// The option's help, as shown by `--help`, the JSON schema and the documents.
+    /// The option's help text, used for `--help`, the JSON schema and the reference.
     pub help: &'static str,
 }
 
-/// What one field of a struct of options is.
+/// One field of an options struct.
 #[derive(Clone, Copy, Debug)]
 pub enum Item {
     /// An option.
     Option(Declared),
-    /// A struct of options that is part of this one.
+    /// A nested options struct.
     Group(&'static [Item]),
 }
 
@@ -92,7 +95,7 @@ impl Declared {
     }
 }
 
-/// The options of these items and of their groups, in order.
+/// Flattens items and their nested groups into a list of options, in order.
 pub fn all(items: &[Item]) -> Vec<Declared> {
     let options = items.iter().flat_map(|item| match item {
         Item::Option(option) => vec![*option],
@@ -101,7 +104,7 @@ pub fn all(items: &[Item]) -> Vec<Declared> {
     options.collect()
 }
 
-/// Returns those of [`all`] options that files and variables can set.
+/// Like [`all`], but returns only the options that files and environment variables can set.
 pub fn in_files(items: &[Item]) -> Vec<Declared> {
     let mut options = all(items);
     options.retain(|option| !option.rule.typed_only);
@@ -113,9 +116,10 @@ pub fn keys<G: Declares>() -> Vec<String> {
     all(G::OPTIONS).iter().map(Declared::key).collect()
 }
 
-/// Declares a struct of options, one field for each. The doc comment of a field is the option's help. Brackets after the type
-/// contain the flags of its [`Rule`], after `clears "key" ...,` if it has that. Instead, `group` marks a nested struct of
-/// options, and `none` a field that is not an option.
+/// Declares a struct with one field per option. A field's doc comment is the option's help text.
+/// Brackets after the type list the flags of its [`Rule`], optionally preceded by `clears "key"
+/// ...,`. Alternatively, `[group]` marks a nested options struct, and `[none]` marks a field that
+/// is not an option.
 ///
 /// The struct implements [`Declares`]. Derives and other attributes are passed on.
 ///
@@ -123,11 +127,11 @@ pub fn keys<G: Declares>() -> Vec<String> {
 /// use flotilla_options::Declares;
 ///
 /// flotilla_options::options! {
-///     /// How it runs.
+///     /// Execution options.
 ///     struct Running {
-///         /// How many at once.
+///         /// The number of parallel jobs.
 ///         jobs: Option<u32>,
-///         /// Its flags.
+///         /// Extra flags for the shell.
 ///         flags: Vec<String> [append],
 ///     }
 /// }
@@ -154,9 +158,11 @@ macro_rules! options {
     };
 }
 
-/// Declares a group of `runner`'s options: as [`options!`], with the derives for the command line and for `runner.toml`.
+/// Like [`options!`], but adds the derives that a group of `runner`'s options needs for the command
+/// line and `runner.toml`.
 ///
-/// The crate needs `clap`, `serde`, and a feature `schemas` that enables `schemars`.
+/// The calling crate must depend on `clap` and `serde`, and have a `schemas` feature that enables
+/// `schemars`.
 #[macro_export]
 macro_rules! option_group {
     ($(#[$meta:meta])* $vis:vis struct $name:ident { $($fields:tt)* }) => {

@@ -1,23 +1,25 @@
-//! Paths in a layer, as text: the crate `config` holds text, and a path of the command line may not be UTF-8.
+//! Encodes paths as strings for settings layers. The `config` crate only stores strings, but a path
+//! from the command line may not be UTF-8.
 //!
-//! For fields of options: `#[serde(with = "OnePath")]` on an `Option<PathBuf>`, and `"PathList"` on a `Vec<PathBuf>`.
+//! Use `#[serde(with = "OnePath")]` on an `Option<PathBuf>` field, and `"PathList"` on a
+//! `Vec<PathBuf>`.
 
 use std::path::{Path, PathBuf};
 
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The prefix of the text of a path that is not UTF-8; its bytes follow as hexadecimal digits. No real path begins like
-/// this: a path cannot contain NUL.
+/// The prefix of an encoded non-UTF-8 path, followed by its bytes in hexadecimal. This is
+/// unambiguous because a real path cannot contain NUL.
 const HEX_PREFIX: &str = "\0bytes ";
 
 /// The types of options that hold paths.
 pub trait Paths: Sized {
-    /// The same container, with text.
+    /// The same container, holding strings.
     type Texts: Serialize + DeserializeOwned;
-    /// Each path as text.
+    /// Encodes each path as a string.
     fn texts(&self) -> Self::Texts;
-    /// Turns texts back into paths; `None` if one is not valid.
+    /// Decodes the paths. Returns `None` if any string is invalid.
     fn from_texts(texts: Self::Texts) -> Option<Self>;
 }
 
@@ -36,7 +38,8 @@ impl Paths for Option<PathBuf> {
     }
 }
 
-/// An option whose value is optional. A layer has it only with a value; without one, it is read from the command line.
+/// An option whose value is optional. It is only stored in a layer if it has a value; the bare flag
+/// is read from the command line.
 impl Paths for Option<Option<PathBuf>> {
     type Texts = Option<String>;
 
@@ -61,7 +64,8 @@ impl Paths for Vec<PathBuf> {
     }
 }
 
-/// For serde's `with`. Unlike a module, a type also gives the field its JSON schema.
+/// An adapter for serde's `with` attribute. Unlike a module, a type also provides the field's JSON
+/// schema.
 #[cfg_attr(
     feature = "schemas",
     derive(schemars::JsonSchema),
@@ -75,24 +79,24 @@ pub type OnePath = AsText<Option<PathBuf>>;
 pub type PathList = AsText<Vec<PathBuf>>;
 
 impl<P: Paths> AsText<P> {
-    /// Writes paths as text.
+    /// Serializes paths as strings.
     ///
     /// # Errors
-    /// The errors of the serializer.
+    /// Fails if the serializer does.
     pub fn serialize<S: Serializer>(paths: &P, to: S) -> Result<S::Ok, S::Error> {
         paths.texts().serialize(to)
     }
 
-    /// Reads paths from text.
+    /// Deserializes paths from strings.
     ///
     /// # Errors
-    /// The errors of the deserializer, and a text with the hexadecimal prefix whose digits are not valid.
+    /// Fails if the deserializer does, or if a hex-encoded path is invalid.
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<P, D::Error> {
         P::from_texts(P::Texts::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid path"))
     }
 }
 
-/// Returns the text that stands for a path in a layer.
+/// Encodes a path as a string.
 pub fn text(path: &Path) -> String {
     match path.to_str() {
         Some(text) => text.to_owned(),

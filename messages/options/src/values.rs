@@ -1,4 +1,5 @@
-//! The options of a group that do not have their defaults, for records and for commands that people paste.
+//! Collects the options that differ from their defaults, for run records and for printing
+//! copy-pasteable commands.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,7 +15,7 @@ use crate::{Declared, Declares, Rule, all, paths};
 pub struct Values(pub Vec<(Declared, Value)>);
 
 impl Values {
-    /// Returns the options of a group that do not have their defaults.
+    /// Returns the options in `group` that differ from their defaults.
     pub fn of<G: Declares + Default + Serialize>(group: &G) -> Self {
         // A group is a struct of plain values, so this cannot fail.
         let [given, defaults] =
@@ -29,19 +30,20 @@ impl Values {
         Self(values)
     }
 
-    /// Returns these options, followed by further ones.
+    /// Appends additional options.
     pub fn and(mut self, further: Self) -> Self {
         self.0.extend(further.0);
         self
     }
 
-    /// Returns the options for which `is_wanted` is true.
+    /// Keeps only the options for which `is_wanted` returns true.
     pub fn only(mut self, is_wanted: impl Fn(&Declared) -> bool) -> Self {
         self.0.retain(|(option, _)| is_wanted(option));
         self
     }
 
-    /// Returns the options that must be typed to get these values where the settings give `configured`.
+    /// Returns the options that must be passed on the command line to reach these values, given
+    /// that the settings already specify `configured`.
     pub fn beyond(mut self, configured: &Self) -> Self {
         for (known, known_value) in &configured.0 {
             self.0.retain_mut(|(option, value)| {
@@ -63,7 +65,8 @@ impl Values {
         self
     }
 
-    /// Returns the words of a command line. If it is for the directory `here`, paths below that are relative.
+    /// Returns the options as command-line arguments. Paths inside the directory `here` are made
+    /// relative to it.
     pub fn words(&self, here: Option<&Path>) -> Vec<OsString> {
         let mut words = Vec::new();
         for (option, value) in &self.0 {
@@ -75,13 +78,13 @@ impl Values {
             } = option.rule;
             if !key_only {
                 let here = if path || name_or_path { here } else { None };
-                words.extend(words_of(&option.key(), value, here));
+                words.extend(args_for_option(&option.key(), value, here));
             }
         }
         words
     }
 
-    /// Returns each value as a single word for people: `--isolates`, `--variants=stress`.
+    /// Returns each value as a single argument for display: `--isolates`, `--variants=stress`.
     pub fn labels(&self) -> Vec<String> {
         let mut labels = Vec::new();
         for (option, value) in &self.0 {
@@ -97,14 +100,14 @@ impl Values {
         labels
     }
 
-    /// Returns the values by their keys, as a record has them.
+    /// Returns the values by key, as stored in a run's record.
     pub fn by_key(self) -> BTreeMap<String, Value> {
         let pairs = self.0.into_iter();
         pairs.map(|(option, value)| (option.key(), value)).collect()
     }
 }
 
-/// Returns the values of an option that can be repeated, or the one value of another.
+/// Returns the elements of an array, or any other value as a one-element slice.
 fn each(value: &Value) -> &[Value] {
     match value {
         Value::Array(values) => values,
@@ -112,8 +115,9 @@ fn each(value: &Value) -> &[Value] {
     }
 }
 
-/// Returns an option as it is typed. With `here`, its values are paths, which are [`shortened`].
-pub fn words_of(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsString> {
+/// Returns the command-line arguments for one option. If `here` is given, the values are paths and
+/// are [`shortened`].
+pub fn args_for_option(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsString> {
     let mut words = Vec::new();
     for value in each(value) {
         let typed = match value {
@@ -124,18 +128,18 @@ pub fn words_of(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsString> 
             }
             number => Some(number.to_string().into()),
         };
-        words.extend(option_words(key, typed));
+        words.extend(long_option_args(key, typed));
     }
     words
 }
 
-/// Returns the words of the option with this long name, and with this value unless it is a switch.
-pub fn option_words(name: &str, value: Option<OsString>) -> Vec<OsString> {
+/// Returns the arguments for a long option and its value, if it takes one.
+pub fn long_option_args(name: &str, value: Option<OsString>) -> Vec<OsString> {
     let mut option = OsString::from(format!("--{name}"));
     let Some(value) = value else {
         return vec![option];
     };
-    // As a word of its own, such a value would be taken for an option.
+    // As a separate argument, this value would be parsed as an option.
     if value.as_encoded_bytes().starts_with(b"-") {
         option.extend(["=".into(), value]);
         return vec![option];
@@ -143,14 +147,15 @@ pub fn option_words(name: &str, value: Option<OsString>) -> Vec<OsString> {
     vec![option, value]
 }
 
-/// Returns a path as it is quickest to type in the directory `here`.
+/// Returns the shortest unambiguous way to write a path from the directory `here`.
 pub fn shortened(path: &Path, here: Option<&Path>) -> PathBuf {
     let Some(below) = here.and_then(|here| path.strip_prefix(here).ok()) else {
         return path.to_owned();
     };
     match below.iter().count() {
         0 => ".".into(),
-        // A bare name may mean something else: a program in PATH, a kind of host, or the built-in shell.
+        // A bare name may mean something else: a program in PATH, a kind of host, or the built-in
+        // shell.
         1 => Path::new(".").join(below),
         _ => below.to_owned(),
     }

@@ -1,7 +1,8 @@
 //! Test cases: everything a machine needs to run one test, whichever suite it came from.
 //!
-//! A [`TestCase`] names no absolute path, so that it means the same on every machine: an [`Arg`] becomes a word of the
-//! command only where the test runs. [`TestContent`] is the part of a case that decides its outcome.
+//! A [`TestCase`] contains no absolute paths, so it is portable between machines: each [`Arg`] is
+//! resolved on the machine that runs the test. [`TestContent`] is the part of a case that
+//! determines its outcome.
 
 pub mod service;
 pub mod warm;
@@ -28,7 +29,7 @@ use crate::untrusted::with_bytes_shown;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CaseId(pub u64);
 
-/// A lease's number within one run; never used twice.
+/// A lease's number, which is unique within one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaseId(pub u64);
 
@@ -50,7 +51,8 @@ impl Program {
         }
     }
 
-    /// The words that start it on a machine with this root, whose built-in shell has this command.
+    /// Returns the argv prefix that starts this program, given the machine's root and built-in
+    /// shell command.
     fn words(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
         match self {
             Self::Shell(path) => vec![path.resolve(root)],
@@ -58,8 +60,8 @@ impl Program {
         }
     }
 
-    /// The words with paths relative to the root, as listings show them.
-    fn relative_words(&self) -> Vec<String> {
+    /// Returns the argv prefix with paths relative to the root, as shown in listings.
+    fn relative_args(&self) -> Vec<String> {
         match self {
             Self::Shell(path) => vec![path.relative()],
             Self::Builtin => BUILTIN.map(String::from).to_vec(),
@@ -73,17 +75,17 @@ pub const BUILTIN: [&str; 2] = ["runner", "shell"];
 /// What the status files and flag rules expect of a test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {
-    /// The outcomes that are as expected; never empty.
+    /// The expected outcomes. Never empty.
     pub outcomes: Vec<Outcome>,
-    /// Why the expectation is not a plain PASS, if a rule can be named.
+    /// The rule that makes this expectation differ from a plain PASS, if known.
     pub reason: Option<String>,
-    /// A rule that may also apply, and why that is uncertain: set in trees newer than the versions this program
-    /// knows. An unexpected outcome is then reported as doubtful.
+    /// A rule that might also apply, and why that is uncertain. Set for checkouts newer than the
+    /// versions that this program supports. An unexpected outcome is then reported as doubtful.
     pub doubt: Option<String>,
 }
 
 impl Expectation {
-    /// PASS alone.
+    /// Expects only PASS.
     pub fn pass() -> Self {
         Self {
             outcomes: vec![Outcome::Pass],
@@ -92,7 +94,7 @@ impl Expectation {
         }
     }
 
-    /// Returns the expected outcomes as the words of reports, such as `PASS`.
+    /// Returns the names of the expected outcomes as shown in reports, such as `PASS`.
     pub fn words(&self) -> Vec<&'static str> {
         self.outcomes.iter().copied().map(Outcome::as_str).collect()
     }
@@ -103,10 +105,10 @@ impl Expectation {
     }
 }
 
-/// What the mark FLAKY means for a test in this run.
+/// The effect of a FLAKY annotation on a test in this run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkedFlaky {
-    /// The outcomes that are expected only because of the mark (`--flaky-tests=dontcare`).
+    /// The outcomes that are tolerated only because of the annotation (`--flaky-tests=dontcare`).
     pub tolerated: Vec<Outcome>,
 }
 
@@ -117,31 +119,33 @@ pub struct TestCase {
     pub name: TestName,
     /// A stable identity across runs and machines (V8's `procid`).
     pub id: String,
-    /// Command words placed before the program (`--command-prefix`).
+    /// Arguments placed before the program (`--command-prefix`).
     pub prefix: Vec<String>,
     /// The program.
     pub program: Program,
     /// The program's arguments.
     pub args: Vec<Arg>,
-    /// Whether an [`Arg::Path`] among them is passed relative to the root, in which tests run (V8 15.6).
+    /// Whether [`Arg::Path`] arguments are passed relative to the root, which is the working
+    /// directory (V8 15.6).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub relative_paths: bool,
-    /// How to generate the file that the test runs, if it is not a file of the tree; [`Arg::Compiled`] stands for
-    /// that file and [`Arg::Harness`] for the one read before it.
+    /// How to generate the file to run, if it does not exist in the tree. [`Arg::Compiled`] refers
+    /// to that file, and [`Arg::Harness`] to the one loaded before it.
     pub recipe: Option<Box<Recipe>>,
     /// Variables set for this test on top of the run's environment.
     pub env: BTreeMap<String, String>,
     /// Variables of the run's environment that this test must not see.
     pub unset_env: Vec<String>,
-    /// The time limit of the process.
+    /// The timeout for the process.
     pub timeout: Duration,
-    /// The time between SIGTERM and SIGKILL for a process that exceeds [`timeout`](Self::timeout); `None`: SIGKILL at
-    /// once. Output that its process group prints in between is kept.
+    /// The grace period between SIGTERM and SIGKILL after [`timeout`](Self::timeout) expires.
+    /// `None` sends SIGKILL immediately. Output that the process group prints in between is
+    /// captured.
     pub term_grace: Option<Duration>,
     /// How the output is judged.
     pub judge: Judge,
-    /// Regular expressions of the suite or the host that find the reason of a failure in the output, as those of
-    /// conf/reasons.toml do. They are tried before those.
+    /// Patterns from the suite or host that extract a failure reason from the output. They take
+    /// precedence over those in conf/reasons.toml.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reason_patterns: Vec<String>,
     /// The file the judge compares with, read by the executor.
@@ -152,35 +156,37 @@ pub struct TestCase {
     pub slow: bool,
     /// Marked HEAVY by a status file.
     pub heavy: bool,
-    /// The group of tests that never run at the same time, on all machines of a run.
+    /// The test's exclusion group. Tests in the same group never run concurrently, on any machine
+    /// in the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// How often the test runs again after an unexpected outcome, if it has a number of its own.
+    /// A per-test override for the number of retries after an unexpected outcome.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retries: Option<u32>,
-    /// Whether it uses fixed ports. One such test runs at a time in a network namespace, whatever run it belongs to.
+    /// Whether the test uses fixed ports. Only one such test runs at a time per network namespace,
+    /// across all runs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub serial: bool,
     /// Set if it is marked FLAKY.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub marked_flaky: Option<MarkedFlaky>,
-    /// How it runs in a warm engine, if it may.
+    /// How to run the test in a warm engine, if that is allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warm: Option<Box<WarmRun>>,
-    /// How its process differs from a plain one, if it does.
+    /// Non-default settings for the test's process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<Box<ProcessSetup>>,
-    /// The command that must have succeeded on the machine before the test runs there.
+    /// A command that must succeed on a machine before the test runs there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Box<SetupCommand>>,
-    /// The server that must run on the machine while the test does.
+    /// A server that must be running on the same machine as the test.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Box<Service>>,
     /// The variant's flags, for reports.
     pub variant_flags: Vec<String>,
     /// The seed passed as `--random-seed`, if the suite passes one.
     pub random_seed: Option<i64>,
-    /// The number of attempts before the one for which this case was made.
+    /// The number of earlier attempts at this test.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub earlier_attempts: u32,
 }
@@ -220,8 +226,9 @@ impl TestCase {
         }
     }
 
-    /// The command words on a machine with this root. `builtin` is that machine's built-in shell command, and
-    /// `compiled` the path of the file made by [`recipe`](Self::recipe), if there is one.
+    /// Returns the full command line on a machine with this root. `builtin` is that machine's
+    /// built-in shell command, and `compiled` is the path of the file generated from
+    /// [`recipe`](Self::recipe), if any.
     pub fn argv(
         &self,
         root: &Path,
@@ -231,7 +238,7 @@ impl TestCase {
         self.argv_with(&self.args, root, builtin, compiled)
     }
 
-    /// The command words as for [`argv`](Self::argv), with `args` in place of the test's own arguments.
+    /// Like [`argv`](Self::argv), with `args` in place of the test's arguments.
     pub fn argv_with(
         &self,
         args: &[Arg],
@@ -273,7 +280,8 @@ impl TestCase {
             .chain(self.warm.iter().map(|warm| &warm.recipe))
     }
 
-    /// The test's own file, relative to the root. Other files in its command, such as a harness, have other names.
+    /// Returns the test's source file, relative to the root. It is distinguished from other files
+    /// in the command, such as a harness, by matching the test's name.
     pub fn source_file(&self) -> Option<&str> {
         if let Some(file) = self.recipe.as_ref().and_then(|recipe| recipe.test_file()) {
             return Some(file);
@@ -284,24 +292,24 @@ impl TestCase {
         Some(own)
     }
 
-    /// The commands that run before the test: its setup command, and that of its service.
+    /// Returns the commands that run before the test: its setup command and its service's command.
     pub fn preparing_commands(&self) -> impl Iterator<Item = &SetupCommand> {
         let of_service = self.service.as_ref().map(|service| &service.command);
         self.setup.as_deref().into_iter().chain(of_service)
     }
 
-    /// As [`Self::preparing_commands`], for changing them.
+    /// A mutable version of [`Self::preparing_commands`].
     pub fn preparing_commands_mut(&mut self) -> impl Iterator<Item = &mut SetupCommand> {
         let of_service = self.service.as_mut().map(|service| &mut service.command);
         self.setup.as_deref_mut().into_iter().chain(of_service)
     }
 
-    /// The file that the test reads as its input, if there is one.
+    /// The file used as the test's standard input, if any.
     pub fn input(&self) -> Option<&Arg> {
         self.process.as_ref()?.input.as_ref()
     }
 
-    /// The variables that tell a test's process, and wrappers around it, which attempt it is.
+    /// The environment variables that identify this attempt to the test's process and any wrappers.
     pub fn identifying_env(&self, slot: usize) -> [(String, String); 3] {
         [
             ("FLOTILLA_TEST".into(), self.name.to_string()),
@@ -313,26 +321,28 @@ impl TestCase {
         ]
     }
 
-    /// Whether other tests may wait for the end of this one.
-    pub fn is_awaited(&self) -> bool {
+    /// Whether the test is heavy, serial or in a group, so that other tests may have to wait for it
+    /// to finish.
+    pub fn may_block_others(&self) -> bool {
         self.heavy || self.serial || self.group.is_some()
     }
 
-    /// Whether this outcome is expected only because the test is marked FLAKY. Reports keep its output.
+    /// Whether this outcome is expected only because the test is marked FLAKY. Reports keep the
+    /// output of such an attempt.
     pub fn tolerates_outcome(&self, outcome: Outcome) -> bool {
         self.marked_flaky
             .as_ref()
             .is_some_and(|flaky| flaky.tolerated.contains(&outcome))
     }
 
-    /// The command words with paths relative to the root, as listings show them.
+    /// Returns the command line with paths relative to the root, as shown in listings.
     pub fn relative_argv(&self) -> Vec<String> {
-        self.relative_words().map(Cow::into_owned).collect()
+        self.relative_args().map(Cow::into_owned).collect()
     }
 
-    /// As [`relative_argv`](Self::relative_argv), without copying the arguments.
-    pub fn relative_words(&self) -> impl Iterator<Item = Cow<'_, str>> {
-        let program = self.program.relative_words().into_iter().map(Cow::from);
+    /// Like [`relative_argv`](Self::relative_argv), without copying the arguments.
+    pub fn relative_args(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let program = self.program.relative_args().into_iter().map(Cow::from);
         self.prefix
             .iter()
             .map(Cow::from)
@@ -341,8 +351,8 @@ impl TestCase {
     }
 }
 
-/// A command that prepares a machine for some tests. It runs there once per run, before the first of them, in the
-/// root.
+/// A command that prepares a machine for some tests. It runs in the root, once per machine and run,
+/// before the first of those tests.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SetupCommand {
     /// The program.
@@ -353,57 +363,57 @@ pub struct SetupCommand {
     pub env: BTreeMap<String, String>,
     /// Variables of the run's environment that it must not see.
     pub unset_env: Vec<String>,
-    /// The time limit of the command. Whatever the command starts ends with it.
+    /// The timeout for the command. Any processes that it spawns are terminated with it.
     pub timeout: Duration,
 }
 
 impl SetupCommand {
-    /// The command words on a machine, as for [`TestCase::argv`].
+    /// Returns the command line on a given machine, like [`TestCase::argv`].
     pub fn argv(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
         let mut argv = self.program.words(root, builtin);
         argv.extend(self.args.iter().map(|arg| arg.resolve(root)));
         argv
     }
 
-    /// The command words with paths relative to the root.
+    /// Returns the command line with paths relative to the root.
     pub fn relative_argv(&self) -> Vec<String> {
-        let mut argv = self.program.relative_words();
+        let mut argv = self.program.relative_args();
         argv.extend(self.args.iter().map(Arg::relative));
         argv
     }
 }
 
-/// A tiny test that a program must get right before its verdicts count.
+/// A minimal test that a program must pass before its verdicts are trusted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SmokeTest {
     /// The program.
     pub program: Program,
     /// The program's arguments.
     pub args: Vec<Arg>,
-    /// The files that they name.
+    /// How to generate the files that the arguments refer to.
     pub recipe: Recipe,
-    /// How the program must end.
+    /// The expected behaviour.
     pub kind: SmokeTestKind,
-    /// What is wrong if it fails; the program's own message follows.
+    /// The error message to show if the smoke test fails, followed by the program's output.
     pub failure: String,
 }
 
-/// How the program of a [`SmokeTest`] must end.
+/// The expected behaviour of a [`SmokeTest`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SmokeTestKind {
-    /// It prints [`END_MARK`](crate::judge::END_MARK), and exits with 0.
+    /// Prints [`END_MARK`](crate::judge::END_MARK) and exits with code 0.
     Passes,
-    /// It exits with an error.
+    /// Exits with an error.
     Fails,
-    /// It reports a passing subtest through the driver of WPT, and exits with 0.
+    /// Reports a passing subtest through the WPT driver and exits with code 0.
     Subtests,
 }
 
 impl SmokeTest {
-    /// A trial that times out ends the run, so a short limit for tests does not apply to it.
+    /// A smoke test that times out aborts the run, so it does not inherit a short test timeout.
     const MIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-    /// The trial as a case that runs under the same conditions as `test`.
+    /// Returns the smoke test as a case that runs under the same conditions as `test`.
     pub fn beside(&self, test: &TestCase) -> TestCase {
         TestCase {
             args: self.args.clone(),
@@ -438,7 +448,7 @@ pub fn normalize(path: &Path) -> PathBuf {
 pub enum Arg {
     /// Passed unchanged, except that [`ROOT`] is replaced.
     Text(String),
-    /// A path below the root, `/` between components.
+    /// A path relative to the root, with `/` separators.
     Path(String),
     /// A path below the root inside other text (`TEST_FILE_NAME="<path>"`).
     Embedded {
@@ -449,22 +459,26 @@ pub enum Arg {
         /// The text after it.
         after: String,
     },
-    /// The file that [`TestCase::recipe`](crate::TestCase::recipe) describes, wherever the executor puts it.
+    /// The file that [`TestCase::recipe`](crate::TestCase::recipe) describes, wherever the executor
+    /// puts it.
     Compiled,
-    /// The harness file of [`TestCase::recipe`](crate::TestCase::recipe), which the shell reads before that.
+    /// The harness file of [`TestCase::recipe`](crate::TestCase::recipe), which the shell reads
+    /// before that.
     Harness,
 }
 
-/// Placeholder for the root in arguments and in the values of environment variables, which may contain any number of paths.
+/// Placeholder for the root in arguments and environment variable values, which may contain any
+/// number of paths.
 pub const ROOT: &str = "%{root}";
-/// Placeholder for the path of the file generated for a test, as long as that is not known.
+/// Placeholder for the path of a test's generated file, until that path is known.
 pub const COMPILED: &str = "%{compiled}";
-/// Placeholder for the path of the harness file that is read before it.
+/// Placeholder for the path of the harness file that is loaded before the generated file.
 pub const HARNESS: &str = "%{compiled-harness}";
 
 impl Arg {
-    /// `path` as an argument: relative if it is below `root`, otherwise unchanged. An argument is text: bytes that are
-    /// not UTF-8 are [escaped](crate::with_bytes_shown), so that the error about a missing file shows them.
+    /// Converts `path` to an argument, relative to `root` if it is inside it. Arguments are
+    /// strings, so invalid UTF-8 is [escaped](crate::with_bytes_shown), which makes it visible in
+    /// the resulting missing-file error.
     pub fn below(root: &Path, path: &Path) -> Self {
         let text = |path: &Path| with_bytes_shown(path.as_os_str().as_encoded_bytes()).into_owned();
         match path.strip_prefix(root) {
@@ -498,7 +512,7 @@ impl Arg {
         }
     }
 
-    /// The argument with its path relative to the root: what listings show.
+    /// Returns the argument with its path relative to the root, as shown in listings.
     pub fn relative(&self) -> String {
         self.relative_text().into_owned()
     }
@@ -521,8 +535,8 @@ fn with_root(text: &str, root: &Path) -> String {
     text.replace(ROOT, &root.to_string_lossy())
 }
 
-/// Returns a path as it is written after `before`. After a double quote it is in a string of JavaScript, so its backslashes
-/// are doubled (V8 13.8 `test/mjsunit/testcfg.py`).
+/// Escapes a path for embedding after `before`. After a double quote, the path is inside a
+/// JavaScript string, so backslashes are doubled (V8 13.8 `test/mjsunit/testcfg.py`).
 fn embedded_path<'a>(before: &str, path: &'a str) -> Cow<'a, str> {
     if before.ends_with('"') {
         return path.replace('\\', "\\\\").into();
@@ -530,27 +544,28 @@ fn embedded_path<'a>(before: &str, path: &'a str) -> Cow<'a, str> {
     path.into()
 }
 
-/// How the process of a test differs from a plain one. The default differs in nothing.
+/// Settings for a test's process. The default is an ordinary process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSetup {
     /// What its standard output and standard error are connected to.
     pub streams: Streams,
-    /// The file that is its standard input, or is typed into its terminal.
+    /// The file to use as standard input, or to send to the terminal.
     pub input: Option<Arg>,
-    /// Whether it runs in an empty directory of its own, instead of the root.
+    /// Whether the test runs in a new, empty directory instead of the root.
     pub fresh_dir: bool,
-    /// The directory in which it runs, if that is neither the root nor a fresh one.
+    /// The working directory, if it is neither the root nor a fresh directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dir: Option<Arg>,
-    /// The limit of its address space in bytes (RLIMIT_AS).
+    /// The address space limit in bytes (RLIMIT_AS).
     pub address_space: Option<u64>,
-    /// Whether it must leave no core file (RLIMIT_CORE).
+    /// Whether to disable core dumps (RLIMIT_CORE).
     pub no_core: bool,
-    /// The umask of the process; `None`: that of the executor.
+    /// The umask of the process. `None` inherits the executor's.
     pub umask: Option<u32>,
-    /// Whether it gets SIGABRT instead of SIGTERM when it exceeds its time limit.
+    /// Whether to send SIGABRT instead of SIGTERM on timeout.
     pub abort_on_timeout: bool,
-    /// Whether it talks to other machines, and so cannot have a network namespace of its own.
+    /// Whether the test connects to other machines, and so cannot run in a private network
+    /// namespace.
     pub needs_network: bool,
     /// The variables whose values the executor supplies, by name.
     pub supplied: Vec<(String, Supplied)>,
@@ -571,18 +586,19 @@ pub enum Streams {
     /// Two pipes.
     #[default]
     Pipes,
-    /// One pipe, as with `2>&1`. All output counts as standard output.
+    /// One pipe, as with `2>&1`. All output is treated as stdout.
     OnePipe,
     /// Two regular files. Node writes to these synchronously, and its tests rely on that.
     Files,
-    /// One pseudo-terminal, which is the controlling one and has the input too. All output counts as standard output.
+    /// One pseudo-terminal, which is also the controlling terminal and standard input. All output
+    /// is treated as stdout.
     Terminal,
 }
 
 /// A value that only the executor of a test knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Supplied {
-    /// A number that no other attempt of the run has.
+    /// A number that is unique to this attempt within the run.
     LeaseNumber,
     /// The number of the slot, from 0.
     SlotNumber,
@@ -590,18 +606,21 @@ pub enum Supplied {
     Directory,
 }
 
-/// The content of a test: its command, its expectation, and the files that it names.
+/// What determines a test's outcome: its command, its expectation, and the files that it
+/// references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TestContent {
-    /// The digest of everything but the files, without the run's seed: a test that depends on the seed is flaky.
+    /// A digest of everything except the files and the run's seed. A test that depends on the seed
+    /// is considered flaky.
     pub digest: Digest,
-    /// The files, relative to the root, in a fixed order. Other files that the test reads are not known.
+    /// The files, relative to the root, in a fixed order. Other files that the test reads are not
+    /// known.
     pub files: Vec<String>,
 }
 
 /// The parts of a case that can change its outcome.
 #[derive(Serialize)]
-struct DecidingParts<'a> {
+struct DigestedFields<'a> {
     prefix: &'a [String],
     args: Vec<Arg>,
     recipe: Option<&'a Recipe>,
@@ -614,11 +633,11 @@ struct DecidingParts<'a> {
 }
 
 impl TestContent {
-    /// Digests a case, and lists the files that it names.
+    /// Computes a case's digest and lists the files that it references.
     pub fn new(case: &TestCase) -> Self {
         let seed = case.random_seed.map(|seed| seed.to_string());
-        // Each run has another seed, which must not make the same test look like a new one. The seed is either an
-        // argument of its own or the value after an `=`.
+        // The seed changes with every run, which must not make the test look new. It is either a
+        // separate argument or the value after an `=`.
         let seedless = |arg: &Arg| match (arg, &seed) {
             (Arg::Text(text), Some(seed)) => match text.strip_suffix(seed.as_str()) {
                 Some(option) if option.is_empty() || option.ends_with('=') => {
@@ -628,7 +647,7 @@ impl TestContent {
             },
             _ => arg.clone(),
         };
-        let deciding = DecidingParts {
+        let deciding = DigestedFields {
             prefix: &case.prefix,
             args: case.args.iter().map(seedless).collect(),
             recipe: case.recipe.as_deref(),
@@ -639,7 +658,7 @@ impl TestContent {
             judge: &case.judge,
             expected: &case.expectation.outcomes,
         };
-        // Cases are sent to peers, so that they always have a CBOR form.
+        // This cannot fail: cases are sent to peers, so they are always serializable as CBOR.
         let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
         Self {
             digest: Digest::from_content(&bytes),
@@ -648,7 +667,8 @@ impl TestContent {
     }
 }
 
-/// All files below the root that a case names: those of its content, its program, and those of the commands before it.
+/// Returns all files under the root that a case references, including its program and the files of
+/// its setup and service commands.
 pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
     let programs = case.preparing_commands().map(|command| &command.program);
     let programs = programs.chain([&case.program]);

@@ -1,45 +1,50 @@
-//! Servers that tests need, and how tests learn their ports and certificates.
+//! Servers that tests depend on, and how their ports and certificates are passed to tests.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Arg, Part, SetupCommand, TestCase};
 
-/// A server that runs on each machine from the first test that needs it to the end of the run or job.
+/// A server that runs on each machine from the first test that needs it to the end of the run or
+/// job.
 ///
-/// The machine chooses free ports on loopback. They replace the [placeholders](port_placeholder) in the commands and the
-/// files of the service and of its tests, and both get them as [variables](port_variable).
+/// The machine picks free loopback ports. They replace the [placeholders](port_placeholder) in the
+/// commands and files of the service and its tests, and are also passed to both as [environment
+/// variables](port_variable).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Service {
-    /// The command, with the time within which all ports must answer. A program without a directory is looked for on the
-    /// machine that runs it.
+    /// The command. Its timeout is the deadline for all ports to respond. A bare program name is
+    /// looked up on the machine that runs it.
     pub command: SetupCommand,
     /// The number of ports, from 1 to [`Self::MAX_PORTS`].
     pub ports: usize,
-    /// The text of a file, such as a configuration, for which [`Arg::Compiled`] stands in the command.
+    /// The contents of a generated file, such as a configuration file. [`Arg::Compiled`] in the
+    /// command refers to it.
     pub file: Option<String>,
-    /// Whether the machine creates a throwaway certificate for loopback, whose path replaces [`CERTIFICATE`]. Its private key
-    /// is in the file with that path and [`KEY_SUFFIX`].
+    /// Whether the machine creates a throwaway loopback certificate, whose path replaces
+    /// [`CERTIFICATE`]. The private key is at the same path plus [`KEY_SUFFIX`].
     pub has_certificate: bool,
-    /// A request to which each port must react after each test, in any way. Without one, it only has to accept a connection.
+    /// A health check request, sent to each port after each test. Any response is accepted. If
+    /// `None`, the port only has to accept a connection.
     pub request: Option<String>,
 }
 
 impl Service {
-    /// The most ports of one service.
+    /// The maximum number of ports per service.
     pub const MAX_PORTS: usize = 16;
 }
 
 /// The placeholder for the path of a service's certificate, in PEM.
 pub const CERTIFICATE: &str = "%{certificate}";
-/// What is appended to that path for the private key.
+/// The suffix appended to the certificate's path to get the private key's.
 pub const KEY_SUFFIX: &str = ".key";
 
-/// Returns the text that stands for the port with this index: `%{port-1}` for 0.
+/// Returns the placeholder for the port with this index: `%{port-1}` for 0.
 pub fn port_placeholder(index: usize) -> String {
     format!("%{{port-{}}}", index + 1)
 }
 
-/// Returns the name of the variable that has the port with this index: `FLOTILLA_PORT`, `FLOTILLA_PORT_2` and so on.
+/// Returns the environment variable for the port with this index: `FLOTILLA_PORT`,
+/// `FLOTILLA_PORT_2` and so on.
 pub fn port_variable(index: usize) -> String {
     match index {
         0 => "FLOTILLA_PORT".into(),
@@ -57,7 +62,7 @@ pub struct ServiceAccess {
 }
 
 impl ServiceAccess {
-    /// Replaces the placeholders in a text.
+    /// Substitutes the placeholders in `text`.
     pub fn fill(&self, text: &mut String) {
         for (index, port) in self.ports.iter().enumerate() {
             *text = text.replace(&port_placeholder(index), &port.to_string());
@@ -67,16 +72,16 @@ impl ServiceAccess {
         }
     }
 
-    /// Returns a command that knows the ports.
-    pub fn told_command(&self, command: &SetupCommand) -> SetupCommand {
+    /// Returns a copy of `command` with the placeholders and port variables filled in.
+    pub fn fill_command(&self, command: &SetupCommand) -> SetupCommand {
         let mut command = command.clone();
         self.fill_args(&mut command.args);
         command.env.extend(self.variables());
         command
     }
 
-    /// Returns a test that knows the ports.
-    pub fn told_case(&self, case: &TestCase) -> TestCase {
+    /// Returns a copy of `case` with the placeholders and port variables filled in.
+    pub fn fill_case(&self, case: &TestCase) -> TestCase {
         let mut case = case.clone();
         self.fill_args(&mut case.args);
         for value in case.env.values_mut() {

@@ -1,8 +1,9 @@
-//! The protocol of warm engines (`--warm`): one process for several tests, each in a realm of its own.
+//! The protocol for warm engines (`--warm`), which run several tests in one process, each in a
+//! separate realm.
 //!
-//! The engine reads lines `NUMBER PATH` from standard input. For each it runs that file, and then prints the line
-//! `Flotilla:Done:NUMBER:CODE` on standard output. CODE is the exit code that the test would have had alone.
-//! `docs/reference/warm-engines.md` is the specification.
+//! The engine reads `NUMBER PATH` lines from stdin. For each one, it runs that file and then prints
+//! the answer `Flotilla:Done:NUMBER:CODE` to stdout. CODE is the exit code that the test would have
+//! produced in a separate process. See `docs/reference/warm-engines.md` for the specification.
 
 use std::num::NonZeroU32;
 
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
 use crate::{Arg, Output, Recipe};
 
-/// The beginning of each answer.
+/// The prefix of the response line that the engine prints after each test.
 const ANSWER: &[u8] = b"Flotilla:Done:";
 
 /// How a test runs in a warm engine.
@@ -19,55 +20,57 @@ const ANSWER: &[u8] = b"Flotilla:Done:";
 pub struct WarmRun {
     /// The arguments that start the engine.
     pub args: Vec<Arg>,
-    /// The test's file. Its harness file, if it has one, is the program that reads the lines.
+    /// How to generate the test's file. Its harness file, if any, is the script that implements the
+    /// protocol.
     pub recipe: Recipe,
     /// The number of tests after which the engine is replaced.
     pub tests: NonZeroU32,
-    /// Whether the outcome is checked in a process of its own.
+    /// Whether the outcome is double-checked in a separate process.
     pub checked: bool,
 }
 
-/// Why a warm engine has no result for a test. The engine must not be used again. The message reads well after
-/// "the warm engine ".
+/// Why a warm engine produced no result for a test. The engine must not be reused. The message is
+/// worded to follow "the warm engine ".
 #[derive(Debug, thiserror::Error)]
 pub enum WarmError {
     /// The run was stopped.
     #[error("was stopped")]
     Stopped,
-    /// The process has ended, after this output.
-    #[error("ended with {} before its answer. {}", .0.exit, describe_end(.0))]
+    /// The process exited, with this output.
+    #[error("{} before answering. {}", .0.exit.verb_phrase(), describe_end(.0))]
     Ended(Box<Output>),
-    /// The test has exceeded its time limit, or the answer is stuck in a buffer.
+    /// The test timed out, or the answer is stuck in a buffer.
     #[error("did not answer in time")]
     TimedOut(Box<Output>),
-    /// The engine has broken the protocol, so its other answers are doubtful too.
-    #[error("printed '{printed}' where only the line 'Flotilla:Done:{number}:CODE' was due")]
+    /// The engine violated the protocol, so its other answers cannot be trusted either.
+    #[error("printed '{printed}' where only the line 'Flotilla:Done:{number}:CODE' was expected")]
     WrongAnswer {
         /// The number of the test.
         number: u32,
         /// The output, from the first answer on.
         printed: String,
     },
-    /// The engine has printed this after an answer, when it had no test.
-    #[error("printed '{0}' after its answer to the test before")]
+    /// The engine printed this between tests.
+    #[error("printed '{0}' after its answer to the previous test")]
     LateOutput(String),
-    /// The engine cannot be started, asked or followed.
+    /// An I/O error while spawning or communicating with the engine.
     #[error("cannot be used: {0}")]
     System(#[from] std::io::Error),
 }
 
 impl WarmError {
-    /// Whether the program that serves the tests is at fault, and not one test.
+    /// Whether the error is caused by the engine's protocol implementation rather than by a single
+    /// test.
     pub fn breaks_protocol(&self) -> bool {
         matches!(self, Self::WrongAnswer { .. } | Self::LateOutput(_))
     }
 }
 
-/// Splits the standard output of a warm engine into that of the test with this number, and its exit code. Returns `None`
-/// if the answer is not complete.
+/// Splits a warm engine's stdout into the output and exit code of test `number`. Returns `None` if
+/// the answer is incomplete.
 ///
 /// # Errors
-/// [`WarmError::WrongAnswer`] if the answer is that of another test, or if anything follows it.
+/// [`WarmError::WrongAnswer`] if the answer is for a different test, or if anything follows it.
 pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, WarmError> {
     let Some(start) = answer_start(stdout) else {
         return Ok(None);
@@ -86,17 +89,20 @@ pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, 
     }
 }
 
-/// Returns what is wrong with the way in which an engine has ended after its input, if anything. The text reads well after
-/// "the warm engine ".
-pub fn end_problem(end: &Output) -> Option<String> {
+/// Checks how an engine exited after its input was closed, and describes any problem. The message
+/// is worded to follow "the warm engine ".
+pub fn exit_problem(end: &Output) -> Option<String> {
     if !end.exit.success() {
-        let said = untrusted_text(end.stderr.bytes.trim_ascii(), SHORT);
-        return Some(format!("ended with {} after its tests: {said}", end.exit));
+        let stderr = untrusted_text(end.stderr.bytes.trim_ascii(), SHORT);
+        return Some(format!(
+            "{} after its tests: {stderr}",
+            end.exit.verb_phrase()
+        ));
     }
     answer_start(&end.stdout.bytes).map(|_| "answered once more after its last test".into())
 }
 
-/// Quotes the beginning of what an engine has printed last, which is where a crash is described.
+/// Quotes the start of an engine's final output, which is where a crash is described.
 pub fn describe_end(end: &Output) -> String {
     let printed = [end.stderr.bytes.trim_ascii(), end.stdout.bytes.trim_ascii()].join(&b'\n');
     match printed.trim_ascii() {
@@ -112,7 +118,7 @@ fn answer_start(stdout: &[u8]) -> Option<usize> {
     stdout.windows(ANSWER.len()).position(|text| text == ANSWER)
 }
 
-/// Parses `NUMBER:CODE`. Returns `None` for any other text, and for another number.
+/// Parses `NUMBER:CODE`. Returns `None` if it is malformed or the number does not match.
 fn exit_code(fields: &[u8], number: u32) -> Option<i32> {
     let (answered, code) = str::from_utf8(fields).ok()?.split_once(':')?;
     if answered.parse() != Ok(number) {

@@ -1,7 +1,9 @@
-//! A large blob as its difference from an earlier version, the *base*, which the receiver has.
+//! Delta compression: sends a large blob as its difference from an earlier version, the *base*,
+//! that the receiver already has.
 //!
-//! Relinking an engine changes offsets all over the file, so hardly any chunk stays the same. But nearly all of it can be
-//! copied from the base in short runs. zstd does that if it has the base as a prefix, as in `zstd --patch-from`.
+//! Relinking an engine changes offsets throughout the file, so almost no chunk is unchanged.
+//! However, nearly all of it can be copied from the base in short runs, which zstd does when given
+//! the base as a prefix, as in `zstd --patch-from`.
 
 use std::fmt;
 use std::io::{self, Read, Write};
@@ -13,17 +15,19 @@ use super::{Digest, Effort};
 
 /// The logarithm of [`MAX_PATCHED_SIZE`], and of the largest window that a receiver accepts.
 const MAX_WINDOW_LOG: u32 = 28;
-/// The smallest window that zstd has.
+/// The logarithm of the smallest window that zstd supports.
 const MIN_WINDOW_LOG: u32 = 10;
-/// The maximum size of a base, and of a blob that travels as a difference, in bytes. Both ends have both in memory.
+/// The maximum size in bytes of a base, and of a blob sent as a difference. Sender and receiver
+/// each hold both in memory.
 pub const MAX_PATCHED_SIZE: u64 = 1 << MAX_WINDOW_LOG;
-/// The maximum number of bases that a client names for one job.
+/// The maximum number of bases that a client may offer for one job.
 pub const MAX_BASES: usize = 64;
 
 /// An earlier version of a file, which a peer may still have.
 ///
-/// A peer uses a base only if the size is right too. A client that knows both can already have the blob laid out for a
-/// test of its own, so a difference tells it nothing new about what others have sent.
+/// A peer only uses a base if the size also matches. A client that knows both digest and size can
+/// already use the blob in its own tests, so a difference reveals nothing new about what other
+/// clients have sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Base {
     /// The digest of its content.
@@ -32,12 +36,13 @@ pub struct Base {
     pub size: u64,
 }
 
-/// A piece of a difference. The pieces of one difference are sent in order, with no other difference between them.
+/// A piece of a difference. The pieces of one difference are sent in order, with no other
+/// difference between them.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DifferencePiece {
-    /// The blob that results.
+    /// The resulting blob.
     pub blob: Digest,
-    /// The blob that it is made from.
+    /// The base blob.
     pub base: Digest,
     /// The next bytes of the difference.
     #[serde(with = "serde_bytes")]
@@ -53,7 +58,8 @@ impl fmt::Debug for DifferencePiece {
     }
 }
 
-/// Returns the most bytes that the difference of a blob of this size may have. A larger one saves too little.
+/// Returns the maximum size of a difference for a blob of this size. A larger one is not worth
+/// sending.
 pub fn max_difference_size(blob_size: u64) -> u64 {
     blob_size.min(MAX_PATCHED_SIZE) / 4
 }
@@ -61,7 +67,7 @@ pub fn max_difference_size(blob_size: u64) -> u64 {
 /// Returns the difference that turns `base` into `blob`. Takes about 10 ms for each megabyte.
 ///
 /// # Errors
-/// There is not enough memory.
+/// Fails if there is not enough memory.
 pub fn difference(base: &[u8], blob: &[u8]) -> io::Result<Vec<u8>> {
     let window = base.len().max(blob.len()).next_power_of_two().ilog2();
     let mut encoder = Encoder::with_ref_prefix(Vec::new(), Effort::Medium as i32, base)?;
@@ -72,10 +78,12 @@ pub fn difference(base: &[u8], blob: &[u8]) -> io::Result<Vec<u8>> {
     encoder.finish()
 }
 
-/// Applies a difference to its base. Returns the blob only if it has this digest; no more than `size` bytes are made.
+/// Applies a difference to its base, and verifies the result against `digest`. Produces at most
+/// `size` bytes.
 ///
 /// # Errors
-/// The difference is damaged, is against another base, or needs a window of more than [`MAX_PATCHED_SIZE`].
+/// Fails if the difference is corrupt, is for a different base, or needs a window larger than
+/// [`MAX_PATCHED_SIZE`].
 pub fn patch(base: &[u8], difference: &[u8], digest: Digest, size: u64) -> io::Result<Vec<u8>> {
     let mut decoder = Decoder::with_ref_prefix(difference, base)?;
     decoder.window_log_max(MAX_WINDOW_LOG)?;
@@ -84,7 +92,9 @@ pub fn patch(base: &[u8], difference: &[u8], digest: Digest, size: u64) -> io::R
         .take(size.min(MAX_PATCHED_SIZE))
         .read_to_end(&mut blob)?;
     if blob.len() as u64 != size || Digest::from_content(&blob) != digest {
-        return Err(io::Error::other("the result is another blob"));
+        return Err(io::Error::other(
+            "the result does not match the expected digest or size",
+        ));
     }
     Ok(blob)
 }

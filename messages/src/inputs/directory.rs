@@ -1,4 +1,4 @@
-//! The blob of one directory of a tree: equal directories have equal bytes.
+//! The canonical encoding of one directory as a blob. Equal directories encode to equal bytes.
 //!
 //! ```text
 //! magic "FLD" | version 1 | entries u32 | entry ...
@@ -8,8 +8,9 @@
 //!                                        | symlink:   length u16, target       (kind 3)
 //! ```
 //!
-//! Numbers are big-endian. Entries are sorted by the bytes of their names, without duplicates. Nothing follows the
-//! last entry. A [`Name`] and a link's [`Target`] are checked when they are made, so that neither can leave the tree.
+//! Numbers are big-endian. Entries are sorted bytewise by name, without duplicates. Nothing follows
+//! the last entry. A [`Name`] and a link's [`Target`] are validated on construction, so neither can
+//! escape the tree.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,7 +19,8 @@ use super::{Digest, Reader, Truncated};
 
 /// The maximum number of entries in a directory.
 pub const MAX_ENTRIES: usize = 65_536;
-/// The maximum size of a directory's blob in bytes. With [`MAX_ENTRIES`] entries, names of 80 bytes still fit.
+/// The maximum size of a directory's blob in bytes. With [`MAX_ENTRIES`] entries, names of 80 bytes
+/// still fit.
 pub const MAX_DIRECTORY_SIZE: usize = 8 << 20;
 
 const MAGIC: [u8; 4] = *b"FLD\x01";
@@ -27,7 +29,8 @@ const EXECUTABLE: u8 = 1;
 const DIRECTORY: u8 = 2;
 const SYMLINK: u8 = 3;
 const FILE_WITH_MODE: u8 = 4;
-/// The size of the smallest entry in bytes: a kind, a name of one byte and a target of one byte, with their lengths.
+/// The size of the smallest entry in bytes: a kind, a name of one byte and a target of one byte,
+/// with their lengths.
 const MIN_ENTRY_SIZE: usize = 1 + 2 + 3;
 
 /// The entries of one directory, sorted by name.
@@ -41,11 +44,11 @@ pub struct Directory {
 pub struct DirectoryEntry {
     /// The entry's name.
     pub name: Name,
-    /// What the entry names.
+    /// The entry's type and content.
     pub node: EntryKind,
 }
 
-/// What an entry names.
+/// The type and content of a directory entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EntryKind {
     /// A regular file.
@@ -69,7 +72,7 @@ pub enum EntryKind {
     },
 }
 
-/// Why a directory cannot be made, or why bytes are not a directory.
+/// An error building or decoding a directory.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DirectoryError {
     /// Larger than [`MAX_DIRECTORY_SIZE`].
@@ -90,7 +93,8 @@ pub enum DirectoryError {
     /// An entry of an unknown kind.
     #[error("a directory has an entry of kind {0}")]
     Kind(u8),
-    /// A mode that is no [`FileMode`], or that has a kind of its own.
+    /// A mode that is not a valid [`FileMode`], or that should have been encoded with its dedicated
+    /// kind.
     #[error("a directory has a file of mode {0:o}")]
     Mode(u16),
     /// An entry with an invalid name.
@@ -100,7 +104,7 @@ pub enum DirectoryError {
     #[error("in a directory, {0}")]
     Target(#[from] TargetError),
     /// Unsorted entries, or two entries with the same name.
-    #[error("the entries of a directory are not sorted, or '{0}' is there twice")]
+    #[error("the entries of a directory are not sorted, or '{0}' appears twice")]
     Order(String),
 }
 
@@ -156,7 +160,8 @@ impl Directory {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         out.extend_from_slice(&MAGIC);
-        // At most MAX_ENTRIES; likewise the lengths of names and targets fit into their types.
+        // The cast is lossless because there are at most MAX_ENTRIES entries. The lengths of names
+        // and targets are likewise bounded.
         out.extend_from_slice(&(self.entries.len() as u32).to_be_bytes());
         for DirectoryEntry { name, node } in &self.entries {
             let kind = match node {
@@ -184,7 +189,7 @@ impl Directory {
         out
     }
 
-    /// Reads a directory. Any accepted bytes [encode](Self::encode) to themselves.
+    /// Decodes a directory. Any accepted input [encodes](Self::encode) back to the same bytes.
     ///
     /// # Errors
     /// [`DirectoryError`] for anything that [`encode`](Self::encode) would not have written.
@@ -200,7 +205,8 @@ impl Directory {
         if count > MAX_ENTRIES {
             return Err(DirectoryError::TooMany(count));
         }
-        // The count is the sender's claim. Memory is reserved for it only if the remaining bytes can hold that many.
+        // The count is untrusted, so only allocate for it if the remaining bytes can hold that many
+        // entries.
         if count * MIN_ENTRY_SIZE > reader.left() {
             return Err(DirectoryError::Truncated);
         }
@@ -286,7 +292,8 @@ fn read_mode(kind: u8, reader: &mut Reader<'_>) -> Result<FileMode, DirectoryErr
 
 /// The nine permission bits of a file: never setuid, setgid or sticky.
 ///
-/// The owner may always read. The client could read the file, and on a peer its tests are the owner.
+/// The owner's read bit is always set: the client could read the file, and on a peer its tests run
+/// as the owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileMode(u16);
 
@@ -296,7 +303,7 @@ impl FileMode {
     /// `rwxr-xr-x`.
     pub const EXECUTABLE: Self = Self(0o755);
 
-    /// What is transferred of a mode of stat(2).
+    /// Extracts the transferred bits from a stat(2) mode.
     pub fn from_stat(mode: u32) -> Self {
         Self((mode & 0o777) as u16 | 0o400)
     }
@@ -312,21 +319,22 @@ pub const MAX_NAME_SIZE: usize = 255;
 /// The maximum length of a symbolic link's target in bytes: Linux's PATH_MAX without the NUL.
 pub const MAX_TARGET_SIZE: usize = 4095;
 
-/// The name of one directory entry: 1 to 255 bytes, not necessarily UTF-8, without `/` and NUL, and not `.` or `..`.
+/// The name of one directory entry: 1 to 255 bytes, not necessarily UTF-8, without `/` and NUL, and
+/// not `.` or `..`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(Box<[u8]>);
 
-/// Why bytes are not a [`Name`].
+/// An invalid [`Name`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// There are no bytes.
+    /// The name is empty.
     #[error("a name is empty")]
     Empty,
     /// Longer than [`MAX_NAME_SIZE`].
     #[error("a name has {0} bytes, more than {MAX_NAME_SIZE}")]
     TooLong(usize),
     /// Contains `/` or NUL.
-    #[error("a name has '/' or NUL in it")]
+    #[error("a name contains '/' or NUL")]
     Separator,
     /// Is `.` or `..`.
     #[error("a name is '.' or '..'")]
@@ -334,7 +342,7 @@ pub enum NameError {
 }
 
 impl Name {
-    /// Checks bytes and makes them a name.
+    /// Validates `bytes` as a name.
     ///
     /// # Errors
     /// [`NameError`] for anything that could leave its directory, or that cannot be a file's name.
@@ -367,23 +375,23 @@ impl fmt::Debug for Name {
 
 /// The target of a symbolic link: a relative path with `..` only at its beginning.
 ///
-/// A `..` after a name could follow another link and leave the tree from there, although the text alone looks
-/// harmless. With `..` only at the beginning, and no more of them than the link's depth ([`Target::climbs`]), no
-/// chain of links leaves the tree.
+/// A `..` after a name could follow another link and escape the tree, even though the path looks
+/// harmless. If `..` only appears at the beginning, and no more times than the link's depth
+/// ([`Target::levels_up`]), no chain of links can escape.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Target(Box<[u8]>);
 
-/// Why bytes are not a [`Target`].
+/// An invalid [`Target`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// There are no bytes.
+    /// The target is empty.
     #[error("a link's target is empty")]
     Empty,
     /// Longer than [`MAX_TARGET_SIZE`].
     #[error("a link's target has {0} bytes, more than {MAX_TARGET_SIZE}")]
     TooLong(usize),
     /// Contains NUL.
-    #[error("a link's target has NUL in it")]
+    #[error("a link's target contains NUL")]
     Nul,
     /// Begins with `/`.
     #[error("a link's target is absolute")]
@@ -394,7 +402,7 @@ pub enum TargetError {
 }
 
 impl Target {
-    /// Checks bytes and makes them a target.
+    /// Validates `bytes` as a link target.
     ///
     /// # Errors
     /// [`TargetError`] for absolute paths, `..` after a name, and anything that cannot be a target.
@@ -418,9 +426,9 @@ impl Target {
         Ok(Self(bytes.into()))
     }
 
-    /// The number of directories it goes up from the one that contains the link. Valid only for a link at least that
-    /// deep in the tree.
-    pub fn climbs(&self) -> usize {
+    /// Returns the number of leading `..` components. The link must be at least that deep in the
+    /// tree.
+    pub fn levels_up(&self) -> usize {
         components(&self.0)
             .take_while(|part| *part == b"..")
             .count()
@@ -443,7 +451,7 @@ impl fmt::Debug for Target {
     }
 }
 
-/// The components that matter: not the empty ones between two `/`, and not `.`.
+/// Splits a path into components, skipping empty ones and `.`.
 fn components(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     path.split(|byte| *byte == b'/')
         .filter(|part| !part.is_empty() && *part != b".")
@@ -662,17 +670,20 @@ mod tests {
 
     #[test]
     fn targets_climb_at_their_front_only() {
-        let climbs = |text: &str| Target::new(text.as_bytes()).map(|target| target.climbs());
-        assert_eq!(climbs("a/b"), Ok(0));
-        assert_eq!(climbs("../a"), Ok(1));
-        assert_eq!(climbs("./.././/../a/./b/"), Ok(2));
-        assert_eq!(climbs(".."), Ok(1));
-        assert_eq!(climbs("..."), Ok(0));
-        assert_eq!(climbs("a/.."), Err(TargetError::InnerClimb));
-        assert_eq!(climbs("../a/../.."), Err(TargetError::InnerClimb));
-        assert_eq!(climbs("/a"), Err(TargetError::Absolute));
-        assert_eq!(climbs(""), Err(TargetError::Empty));
-        assert_eq!(climbs("a\0"), Err(TargetError::Nul));
-        assert_eq!(climbs(&"a".repeat(4096)), Err(TargetError::TooLong(4096)));
+        let levels_up = |text: &str| Target::new(text.as_bytes()).map(|target| target.levels_up());
+        assert_eq!(levels_up("a/b"), Ok(0));
+        assert_eq!(levels_up("../a"), Ok(1));
+        assert_eq!(levels_up("./.././/../a/./b/"), Ok(2));
+        assert_eq!(levels_up(".."), Ok(1));
+        assert_eq!(levels_up("..."), Ok(0));
+        assert_eq!(levels_up("a/.."), Err(TargetError::InnerClimb));
+        assert_eq!(levels_up("../a/../.."), Err(TargetError::InnerClimb));
+        assert_eq!(levels_up("/a"), Err(TargetError::Absolute));
+        assert_eq!(levels_up(""), Err(TargetError::Empty));
+        assert_eq!(levels_up("a\0"), Err(TargetError::Nul));
+        assert_eq!(
+            levels_up(&"a".repeat(4096)),
+            Err(TargetError::TooLong(4096))
+        );
     }
 }

@@ -1,14 +1,16 @@
-//! The input files of a test run, by content: a Merkle tree of directories, and the packs that transfer its blobs.
+//! Content-addressed input files for a test run: a Merkle tree of directories, and the packs that
+//! transfer its blobs.
 //!
-//! A client names the digest of the root [`Directory`], and a peer requests the blobs it lacks, so an unchanged tree
-//! costs one round trip and no blob. All of this comes from a peer that may be hostile: names are confined when they
-//! are read, sizes are checked before anything is allocated, and [`survey()`] limits the size of the unfolded tree,
-//! because one small directory named a thousand times is a large tree.
+//! A client sends the digest of the root [`Directory`], and the peer requests the blobs that it
+//! lacks, so an unchanged tree costs one round trip and no blobs. The sender may be hostile, so
+//! names are validated when they are decoded, and sizes are checked before anything is allocated.
+//! [`take_inventory`] also limits the size of the expanded tree, because one small directory
+//! referenced a thousand times is a large tree.
 
 mod difference;
 mod directory;
+mod inventory;
 mod pack;
-mod survey;
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -23,15 +25,15 @@ pub use directory::{
     Directory, DirectoryEntry, DirectoryError, EntryKind, FileMode, MAX_DIRECTORY_SIZE,
     MAX_ENTRIES, MAX_NAME_SIZE, MAX_TARGET_SIZE, Name, NameError, Target, TargetError,
 };
+pub use inventory::{Inventory, InventoryDirectory, InventoryError, TreeLimits, take_inventory};
 pub use pack::{
     Effort, MAX_PACK_SIZE, PART_HEADER_SIZE, Pack, PackError, PackPart, Packer, Unpacked,
 };
-pub use survey::{Survey, SurveyError, SurveyedDirectory, TreeLimits, survey};
 
-/// Reads fixed layouts from bytes, never past their end. It holds the unread bytes.
+/// A bounds-checked cursor over the unread bytes.
 struct Reader<'a>(&'a [u8]);
 
-/// The bytes end within a field.
+/// The input ended in the middle of a field.
 #[derive(Debug)]
 struct Truncated;
 
@@ -59,36 +61,36 @@ impl<'a> Reader<'a> {
         Ok(*taken)
     }
 
-    /// A big-endian number.
+    /// Reads one byte.
     fn u8(&mut self) -> Result<u8, Truncated> {
         self.array::<1>().map(|[byte]| byte)
     }
 
-    /// A big-endian number.
+    /// Reads a big-endian `u16`.
     fn u16(&mut self) -> Result<u16, Truncated> {
         self.array().map(u16::from_be_bytes)
     }
 
-    /// A big-endian number.
+    /// Reads a big-endian `u32`.
     fn u32(&mut self) -> Result<u32, Truncated> {
         self.array().map(u32::from_be_bytes)
     }
 
-    /// A big-endian number.
+    /// Reads a big-endian `u64`.
     fn u64(&mut self) -> Result<u64, Truncated> {
         self.array().map(u64::from_be_bytes)
     }
 }
 
-/// Hexadecimal digits of a digest.
+/// The number of hexadecimal digits in a digest.
 const DIGITS: usize = 2 * Digest::SIZE;
 
-/// The BLAKE3 digest of a blob's bytes, by which the blob is named everywhere.
+/// The BLAKE3 digest of a blob's bytes, which identifies the blob everywhere.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Digest(#[serde(with = "serde_bytes")] pub [u8; Self::SIZE]);
 
-/// A text that is not a digest.
+/// An error parsing a digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a digest is 64 lower-case hexadecimal digits")]
 pub struct DigestError;
@@ -103,7 +105,8 @@ impl Digest {
     }
 }
 
-/// The order of the bytes, without a call of `memcmp`: trees keep tens of thousands of digests in ordered maps.
+/// Bytewise order, comparing the first eight bytes inline to avoid `memcmp`. Trees keep tens of
+/// thousands of digests in ordered maps.
 impl Ord for Digest {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -157,7 +160,8 @@ impl fmt::Debug for Digest {
 impl FromStr for Digest {
     type Err = DigestError;
 
-    /// Accepts exactly what [`Display`](fmt::Display) writes, so that a digest has only one name on disk.
+    /// Accepts exactly what [`Display`](fmt::Display) writes, so that a digest has only one name on
+    /// disk.
     fn from_str(text: &str) -> Result<Self, DigestError> {
         let value = |digit: u8| match digit {
             b'0'..=b'9' => Ok(digit - b'0'),

@@ -5,11 +5,11 @@
 //! part: digest of the whole blob 32 | its size u64 | where the piece begins u64 | length u32 | bytes
 //! ```
 //!
-//! One message per blob would make small files three times as large, since compression could not exploit what they
-//! have in common. Numbers are big-endian.
+//! One message per blob would make small files three times as large, since compression could not
+//! exploit what they have in common. Numbers are big-endian.
 //!
-//! A whole blob has zeros instead of its digest. The receiver has to hash it anyway, and digests do not compress: they
-//! are a tenth of a pack of tests.
+//! If a part is a whole blob, its digest is sent as zeros. The receiver has to hash the blob
+//! anyway, and digests do not compress: they would make up a tenth of a pack of test files.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,23 +22,25 @@ use super::{Digest, Reader, Truncated};
 /// The maximum size of an unpacked pack in bytes, including the headers of its parts.
 pub const MAX_PACK_SIZE: usize = 1 << 20;
 
-/// The bytes that a part takes in an unpacked pack besides its own.
+/// The size of a part's header in an unpacked pack.
 pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
-/// Stands for the digest of a whole blob, which the receiver computes.
+/// The placeholder for the digest of a whole blob, which the receiver computes.
 const OMITTED: Digest = Digest([0; Digest::SIZE]);
 
-/// How hard a pack is compressed. The value is the level of zstd; the figures are those of V8's tests.
+/// The compression level of a pack. The discriminant is the zstd level; the figures were measured
+/// on V8's tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effort {
-    /// For a network that is quicker than compression: a third larger than `Low`, and a quarter quicker at both ends.
+    /// For networks that are faster than compression: a third larger than `Low`, and a quarter
+    /// faster at both ends.
     Least = -3,
     /// About 2 ms for a full pack.
     Low = 1,
-    /// 8 % smaller than `Low`, for a quarter more time.
+    /// 8% smaller than `Low`, and takes 25% longer.
     Medium = 3,
-    /// 15 % smaller than `Low`, for two and a half times as much time.
+    /// 15% smaller than `Low`, and takes 2.5 times as long.
     High = 5,
-    /// 19 % smaller than `Low`, for four times as much time. Higher levels gain little more.
+    /// 19% smaller than `Low`, and takes 4 times as long. Higher levels gain little more.
     Most = 6,
 }
 
@@ -52,7 +54,8 @@ pub struct Pack {
     pub data: Vec<u8>,
 }
 
-/// A blob, or a chunk of one. The chunks of a blob are sent in order, each except the last as large as fits.
+/// A blob, or a chunk of one. The chunks of a blob are sent in order, each except the last as large
+/// as fits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PackPart<'a> {
     /// The digest of the whole blob; a single chunk cannot be verified.
@@ -65,7 +68,7 @@ pub struct PackPart<'a> {
     pub bytes: &'a [u8],
 }
 
-/// Why a pack cannot be made, or why bytes are not a pack.
+/// An error building or decoding a pack.
 #[derive(Debug, thiserror::Error)]
 pub enum PackError {
     /// A part does not fit into the rest of the pack.
@@ -85,10 +88,10 @@ pub enum PackError {
     /// Larger than [`MAX_PACK_SIZE`].
     #[error("the pack claims {0} bytes, more than {MAX_PACK_SIZE}")]
     TooLarge(u32),
-    /// The data are not zstd, or unpack to more than there is room for.
+    /// The data is not valid zstd, or decompresses to more than the limit.
     #[error("the pack cannot be unpacked: {0}")]
     Zstd(io::Error),
-    /// The data unpack to another size than claimed.
+    /// The decompressed size differs from the claimed size.
     #[error("the pack claims {claimed} bytes and has {actual}")]
     Size {
         /// The claimed size in bytes.
@@ -96,7 +99,7 @@ pub enum PackError {
         /// The actual size in bytes.
         actual: usize,
     },
-    /// The data end within a part.
+    /// The data ends in the middle of a part.
     #[error("the pack is truncated")]
     Truncated,
     /// There are no parts.
@@ -111,25 +114,28 @@ impl From<Truncated> for PackError {
 }
 
 impl Pack {
-    /// The parts of the pack. The digests of whole blobs are computed here; those of chunks are the sender's claims.
+    /// The parts of the pack. The digests of whole blobs are computed here; those of chunks are the
+    /// sender's claims.
     ///
     /// # Errors
-    /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than [`MAX_PACK_SIZE`] is
-    /// allocated, whatever the pack claims or contains.
+    /// [`PackError`] for anything that a [`Packer`] would not have made. Nothing larger than
+    /// [`MAX_PACK_SIZE`] is allocated, whatever the pack claims or contains.
     pub fn unpack(&self) -> Result<Unpacked, PackError> {
-        self.unpack_over(None)
+        self.unpack_reusing(None)
     }
 
-    /// Like [`unpack`](Self::unpack), but reuses the memory of earlier parts. Fresh memory takes as long as unpacking.
+    /// Like [`unpack`](Self::unpack), but reuses the buffer of an earlier pack. Allocating fresh
+    /// memory takes as long as unpacking.
     ///
     /// # Errors
     /// As [`unpack`](Self::unpack).
-    pub fn unpack_over(&self, earlier: Option<Unpacked>) -> Result<Unpacked, PackError> {
+    pub fn unpack_reusing(&self, earlier: Option<Unpacked>) -> Result<Unpacked, PackError> {
         let claimed = self.unpacked;
         if claimed as usize > MAX_PACK_SIZE {
             return Err(PackError::TooLarge(claimed));
         }
-        // The capacity of `body` is the limit for zstd, so a pack that unpacks to more than it claims fails there.
+        // The capacity of `body` is the limit for zstd, so a pack that unpacks to more than it
+        // claims fails there.
         let mut body = earlier.map(|earlier| earlier.body).unwrap_or_default();
         body.clear();
         body.reserve_exact(claimed as usize);
@@ -162,8 +168,8 @@ impl Pack {
                 bytes: reader.take(length)?,
             };
             part.check()?;
-            // A digest that is computed here is right by construction. Any other is the sender's claim, which the
-            // receiver must verify once it has the whole blob.
+            // A digest that is computed here is right by construction. Any other is the sender's
+            // claim, which the receiver must verify once it has the whole blob.
             if part.is_whole() {
                 digest = Digest::from_content(part.bytes);
             }
@@ -257,7 +263,7 @@ impl Unpacked {
             digest: part.digest,
             total: part.total,
             offset: part.offset,
-            // The ranges were taken from this body.
+            // The range was computed from this body, so it is in bounds.
             bytes: &self.body[part.range.clone()],
         }
     }
@@ -269,7 +275,7 @@ impl fmt::Debug for Unpacked {
     }
 }
 
-/// Makes packs one after another, reusing its buffers.
+/// Builds a sequence of packs, reusing its buffers.
 pub struct Packer {
     body: Vec<u8>,
     seen: BTreeSet<Digest>,
@@ -278,7 +284,7 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// A packer with an empty pack, of [`Effort::Medium`].
+    /// Creates an empty packer with [`Effort::Medium`].
     ///
     /// # Errors
     /// [`PackError::Zstd`] when there is not enough memory for the compressor.
@@ -333,7 +339,7 @@ impl Packer {
         self.body.extend_from_slice(&stated.0);
         self.body.extend_from_slice(&part.total.to_be_bytes());
         self.body.extend_from_slice(&part.offset.to_be_bytes());
-        // Below MAX_PACK_SIZE.
+        // The size is below MAX_PACK_SIZE, so the cast is lossless.
         self.body.extend_from_slice(&(size as u32).to_be_bytes());
         self.body.extend_from_slice(part.bytes);
         Ok(())
@@ -354,7 +360,7 @@ impl Packer {
             .compressor
             .compress(&self.body)
             .map_err(PackError::Zstd)?;
-        // At most MAX_PACK_SIZE.
+        // The length is at most MAX_PACK_SIZE, so the cast is lossless.
         let unpacked = self.body.len() as u32;
         self.body.clear();
         self.seen.clear();

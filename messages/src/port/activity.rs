@@ -1,6 +1,7 @@
-//! What machines are doing, for people who watch. No decision rests on it.
+//! Machine activity, for monitoring only. Nothing makes decisions based on it.
 //!
-//! An activity goes to neighbours that its clients may not trust, so it has no paths and no names of tests.
+//! Activity is sent to neighbours that the machine's clients may not trust, so it contains no paths
+//! or test names.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,42 +12,42 @@ use crate::untrusted::untrusted_text;
 pub const MAX_LISTED: usize = 16;
 /// The maximum length of each name in a [`Subject`], in characters.
 const MAX_NAME_LENGTH: usize = 32;
-/// The time that one [`Sample`] stands for.
+/// The interval that one [`Sample`] covers.
 pub const SAMPLE_SECONDS: u64 = 30;
 /// The number of samples in an hour.
 pub const SAMPLES: u64 = 3600 / SAMPLE_SECONDS;
 
-/// What one machine says that it is doing.
+/// One machine's self-reported activity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Activity {
-    /// The tests on this machine since its daemon started, for clients and for its own runs.
+    /// The tests on this machine since its daemon started, for both clients and local runs.
     pub tests: TestTally,
     /// Tests per minute, over the last few seconds.
     pub per_minute: u32,
-    /// Number of clients that are served.
+    /// Number of clients being served.
     pub served: u16,
-    /// Number of clients that wait for their turn.
+    /// Number of clients waiting for their turn.
     pub waiting: u16,
-    /// Number of runs that were started on this machine and still go on.
+    /// Number of active runs that were started on this machine.
     pub own_runs: u16,
     /// The first [`MAX_LISTED`] jobs of clients.
     pub jobs: Vec<JobActivity>,
-    /// The first [`MAX_LISTED`] own runs.
+    /// The first [`MAX_LISTED`] local runs.
     pub runs: Vec<RunProgress>,
-    /// The store of blobs, once it is measured.
+    /// The size of the blob store, once it has been measured.
     pub store: Option<StoreSize>,
 }
 
-/// Numbers of tests on one machine. Each attempt counts.
+/// Test counts for one machine. Every attempt is counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestTally {
-    /// Tests of clients that wait for a slot.
+    /// Client tests waiting for a slot.
     pub queued: u32,
     /// Tests that are running.
     pub running: u32,
-    /// Tests that ran to their end.
+    /// Tests that ran to completion.
     pub ran: u64,
-    /// Those of `ran` with an unexpected outcome.
+    /// The subset of `ran` with an unexpected outcome.
     pub unexpected: u64,
 }
 
@@ -55,7 +56,7 @@ pub struct TestTally {
 pub struct StoreSize {
     /// Bytes on disk.
     pub used: u64,
-    /// The most that it may have.
+    /// The size limit in bytes.
     pub limit: u64,
 }
 
@@ -75,26 +76,26 @@ pub struct JobActivity {
     pub client: Fingerprint,
     /// What it tests.
     pub subject: Subject,
-    /// How far the job is.
+    /// The job's current stage.
     pub stage: JobStage,
     /// The job's tests.
     pub tests: TestTally,
 }
 
-/// How far a job is.
+/// The stage of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobStage {
-    /// Inputs are on their way.
+    /// Inputs are being transferred.
     Receiving,
-    /// The workspace and the job process are being made ready.
+    /// The workspace and job process are being set up.
     Preparing,
-    /// The job takes tests.
+    /// The job is accepting tests.
     Working,
-    /// What is left of it is being removed.
+    /// The job is being cleaned up.
     Ending,
 }
 
-/// How far a run is, as its runner tells the daemon of its host.
+/// The progress of a run, as reported by its runner to the local daemon.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunProgress {
     /// What it tests.
@@ -111,14 +112,14 @@ pub struct RunProgress {
     pub here: TestTally,
 }
 
-/// What a daemon knows of the activity around it.
+/// The activity of a daemon and its neighbours.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Activities {
-    /// That of this machine, at most a second old.
+    /// This machine's activity, at most a second old.
     pub own: Activity,
-    /// That of the neighbours that have sent theirs and still respond.
+    /// The activity of each neighbour that has sent it and is still responding.
     pub neighbours: Vec<(Fingerprint, Activity)>,
-    /// The last [`SAMPLES`] means, oldest first; `None` where nobody watched.
+    /// The last [`SAMPLES`] averages, oldest first. `None` for intervals when nobody was watching.
     pub hour: Vec<Option<Sample>>,
 }
 
@@ -136,9 +137,9 @@ pub struct Sample {
 }
 
 impl Activity {
-    /// Cuts and escapes what another machine has sent.
+    /// Truncates and escapes an activity received from another machine.
     pub fn sanitized(mut self) -> Self {
-        // New lists, because `truncate` would keep the memory of long ones.
+        // Allocate new lists, because `truncate` would keep the capacity of oversized ones.
         self.jobs = self.jobs.drain(..).take(MAX_LISTED).collect();
         self.runs = self.runs.drain(..).take(MAX_LISTED).collect();
         let of_jobs = self.jobs.iter_mut().map(|job| &mut job.subject);
@@ -155,7 +156,7 @@ impl Activity {
 }
 
 impl TestTally {
-    /// The sum of both; it saturates.
+    /// Returns the saturating sum.
     pub fn plus(self, other: Self) -> Self {
         Self {
             queued: self.queued.saturating_add(other.queued),
@@ -167,7 +168,7 @@ impl TestTally {
 }
 
 impl Subject {
-    /// The subject of this suite in the tree at `root`. Both may be any text.
+    /// Creates the subject for `suite` in the tree at `root`. Both may be untrusted.
     pub fn new(root: &str, suite: &str) -> Self {
         let tree = root
             .rsplit('/')

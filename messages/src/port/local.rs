@@ -1,5 +1,6 @@
-//! The Local port: a runner or the `peerd` command talks to the daemon of the same host. Both ends prove that they
-//! hold the host's identity. Questions are answered in order, each by exactly one answer.
+//! The Local port, over which a runner or the `peerd` command talks to the daemon on the same
+//! machine. Both ends prove that they hold the machine's identity. Each request ([`Question`])
+//! receives exactly one [`Answer`], in order.
 
 use std::net::SocketAddr;
 
@@ -11,7 +12,7 @@ use crate::pairing::PairingCode;
 use crate::{Fingerprint, TestCase};
 
 /// The maximum number of peers on one page.
-pub const PEERS_A_PAGE: usize = 64;
+pub const PEERS_PER_PAGE: usize = 64;
 /// The maximum length of a reason, in bytes.
 pub const MAX_TEXT_LENGTH: usize = 1024;
 
@@ -24,7 +25,7 @@ pub enum LocalMessage {
     Answer(Box<Answer>),
 }
 
-/// A question or order to the daemon.
+/// A request to the daemon.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Question {
     /// Identity, ports, load and warnings of the daemon.
@@ -34,16 +35,19 @@ pub enum Question {
         /// The last fingerprint of the previous page; `None`: start at the first.
         after: Option<Fingerprint>,
     },
-    /// What this machine and its neighbours are doing. Neighbours report only while this is asked every few seconds.
+    /// The activity of this machine and its neighbours. Neighbours only report while this is polled
+    /// every few seconds.
     Activities,
-    /// The sender's run has come this far. It counts as going on until this link ends.
+    /// Reports the progress of the sender's run. The run is considered active until this link
+    /// closes.
     InformProgress(RunProgress),
     /// Trust this Ed25519 public key.
     Approve {
         /// The key's 32 bytes.
         key: [u8; 32],
     },
-    /// Trust the key with this fingerprint. The daemon must know the key, or have heard its machine.
+    /// Trust the key with this fingerprint. The daemon must already know the key, or have
+    /// discovered its machine.
     ApproveKnown {
         /// The key's fingerprint.
         key: Fingerprint,
@@ -60,11 +64,11 @@ pub enum Question {
         /// What the runner observed.
         reason: String,
     },
-    /// This peer has refused a run, or has run a test of it.
+    /// Reports that this peer rejected a run, or ran one of its tests.
     InformService {
         /// The peer's fingerprint.
         peer: Fingerprint,
-        /// The reason that it gave; `None`: it has run a test.
+        /// The reason for the rejection, or `None` if the peer ran a test.
         refusal: Option<String>,
     },
     /// The speed of this peer relative to this machine.
@@ -74,60 +78,67 @@ pub enum Question {
         /// Number of tests it finishes while one slot of this machine finishes 1000.
         permille: u32,
     },
-    /// Reserve this many slots of this machine until this link ends; 0 releases them. Replaces an earlier claim.
+    /// Reserve this many slots of this machine until this link ends; 0 releases them. Replaces an
+    /// earlier claim.
     ClaimSlots {
         /// Number of slots to reserve.
         slots: u16,
     },
-    /// These tests run on this machine, or wait for their permits. Replaces an earlier list, and lasts until this link
-    /// ends.
+    /// Request permits for these tests, which are running or waiting to run on this machine.
+    /// Replaces any earlier list, and lasts until this link closes.
     ClaimPermits {
-        /// A number for each test, not used for another one on this link.
+        /// Each test's exclusions, with an id that is unique on this link.
         tests: Vec<(u64, Exclusion)>,
     },
-    /// Shut down at once.
+    /// Shut down immediately.
     Shutdown,
-    /// Drain, and shut down when no test of a client runs, or when the time for that is over.
+    /// Drain, then shut down once no client tests are running or the drain timeout expires.
     DrainAndShutdown,
-    /// Serve the cluster page until the daemon ends, even if its settings do not. The page's port is published later.
+    /// Serve the cluster page until the daemon exits, even if its settings disable it. The page's
+    /// port is published later.
     ServePage,
-    /// Begin or end draining: running tests of clients end as usual, and no others start.
+    /// Start or stop draining. While draining, clients' running tests finish normally and no new
+    /// ones start.
     Drain {
         /// Whether to drain from now on.
         on: bool,
     },
     /// Pair this machine with others, until this link ends. One client at a time can do so.
     Pair {
-        /// The machine to pair with; `None`: all that run `peerd pair`, one after the other.
+        /// The machine to pair with. `None` pairs with every machine that is running `peerd pair`,
+        /// one at a time.
         with: Option<PairWith>,
     },
-    /// What has happened since [`Pair`](Question::Pair).
+    /// Poll for events since [`Pair`](Question::Pair).
     PairingNews {
-        /// Number of events that the client has already.
+        /// Number of events that the client has already received.
         after: u32,
     },
-    /// A person has compared the codes.
+    /// The user has compared the codes.
     CodesCompared {
-        /// The number of [`PairingEvent::Compare`].
+        /// The attempt number from [`PairingEvent::Compare`].
         attempt: u32,
         /// Whether the other machine shows the same code.
         same: bool,
     },
 }
 
-/// Which tests must not run on a machine while this one does, whatever run they belong to.
+/// Constraints on which other tests, from any run, may run on a machine at the same time as this
+/// one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exclusion {
     /// If the test is HEAVY: how many such tests its run allows at a time.
     pub max_heavy: Option<u16>,
     /// The test's group.
     pub group: Option<String>,
-    /// Whether the test is [serial](TestCase::serial), and runs in the machine's own network namespace.
+    /// Whether the test is [serial](TestCase::serial), and runs in the machine's own network
+    /// namespace.
     pub serial: bool,
 }
 
 impl Exclusion {
-    /// Returns what a test excludes; `None` if it may run beside any others. `isolated`: it gets a network namespace.
+    /// Returns a test's exclusions, or `None` if it can run alongside any test. `isolated` is true
+    /// if it runs in a private network namespace.
     pub fn from_case(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
         let max_heavy = case.heavy.then_some(max_heavy);
         let serial = case.serial && !isolated;
@@ -136,16 +147,16 @@ impl Exclusion {
             group: case.group.clone(),
             serial,
         })
-        .filter(|it| *it != Self::default())
+        .filter(|exclusion| *exclusion != Self::default())
     }
 }
 
 /// The machine to pair with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PairWith {
-    /// The machine with this key, which discovery has heard.
+    /// The discovered machine with this key.
     Key(Fingerprint),
-    /// The machine whose Status port this is.
+    /// The machine with this Status port address.
     Address(SocketAddr),
 }
 
@@ -154,7 +165,7 @@ pub enum PairWith {
 pub struct PairedMachine {
     /// The peer's fingerprint; `None` if it has not been reached yet.
     pub key: Option<Fingerprint>,
-    /// What it calls itself.
+    /// The machine's self-reported name.
     pub name: Option<String>,
     /// The peer's address, without a port.
     pub address: String,
@@ -163,9 +174,9 @@ pub struct PairedMachine {
 /// An event while `peerd pair` runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PairingEvent {
-    /// Several machines wait to be paired. Sent when there are other ones than before.
+    /// Several machines are waiting to be paired. Sent whenever the set changes.
     Waiting(Vec<PairedMachine>),
-    /// A person must say whether that machine shows the same code.
+    /// The user must confirm whether the other machine shows the same code.
     Compare {
         /// The number of this attempt, for the answer.
         attempt: u32,
@@ -190,7 +201,7 @@ pub enum PairingEvent {
     },
     /// Pairing has ended.
     Over {
-        /// The reason; `None` if no other machine waits to be paired.
+        /// The reason, or `None` if no more machines are waiting to be paired.
         reason: Option<String>,
     },
 }
@@ -204,7 +215,7 @@ pub enum Answer {
     Activities(Box<Activities>),
     /// To [`Question::Peers`].
     Peers {
-        /// At most [`PEERS_A_PAGE`].
+        /// At most [`PEERS_PER_PAGE`].
         page: Vec<PeerView>,
         /// Whether more pages follow.
         more: bool,
@@ -216,7 +227,7 @@ pub enum Answer {
         changed: bool,
         /// The key that was approved or revoked.
         key: Fingerprint,
-        /// The consequences for other keys; at most [`PEERS_A_PAGE`].
+        /// The consequences for other keys; at most [`PEERS_PER_PAGE`].
         follows: Vec<Consequence>,
     },
     /// To [`Question::ClaimSlots`].
@@ -226,20 +237,20 @@ pub enum Answer {
         /// Number of slots in total.
         of: u16,
     },
-    /// To [`Question::ClaimPermits`]: the tests that may run. Ask again for the others.
+    /// To [`Question::ClaimPermits`]: the tests that may run. Poll again for the others.
     Permits(Vec<u64>),
-    /// To [`Question::PairingNews`]: the next events, at most [`PEERS_A_PAGE`].
+    /// To [`Question::PairingNews`]: the next events, at most [`PEERS_PER_PAGE`].
     Pairing(Vec<PairingEvent>),
     /// To [`Question::DrainAndShutdown`], if there are jobs to wait for.
     Draining {
-        /// The longest wait.
+        /// The maximum wait, in seconds.
         seconds: u32,
     },
-    /// The order was carried out.
+    /// The request succeeded.
     Done,
-    /// The order was not carried out.
+    /// The request was rejected.
     Refused {
-        /// The reason; reads well after "cannot ...: ".
+        /// The reason, worded to follow "cannot ...: ".
         reason: String,
     },
 }
@@ -249,9 +260,9 @@ pub enum Answer {
 pub struct Consequence {
     /// The other key.
     pub key: Fingerprint,
-    /// `None`: the key is now trusted. Otherwise the reason why it no longer is.
+    /// Why the key is no longer trusted, or `None` if it is now trusted.
     pub lost: Option<String>,
-    /// Whether it was revoked elsewhere, and so may be a thief's.
+    /// Whether the key was revoked elsewhere, and so may be compromised.
     pub suspect: bool,
 }
 
@@ -275,14 +286,14 @@ pub struct Overview {
     /// The machine's TCP ports.
     pub ports: Vec<PortView>,
     /// Statistics of discovery; `None` if discovery is off.
-    pub discovery: Option<HeardView>,
+    pub discovery: Option<DiscoveryStats>,
     /// The serial and the expiry (seconds since 1970) of its own statement.
     pub statement: Option<(u64, u64)>,
     /// Number of keys it trusts.
     pub trusted: u32,
     /// Warnings for the user, each a sentence.
     pub warnings: Vec<String>,
-    /// How well it confines the tests of clients; `None` if it refuses to run any.
+    /// How strictly it confines clients' tests, or `None` if it does not run any.
     pub confinement: Option<crate::Extent>,
     /// The name under which other machines see it.
     pub name: Option<String>,
@@ -297,29 +308,29 @@ pub struct PortView {
     pub address: String,
     /// Number of links that are up or have presented their key.
     pub links: u32,
-    /// Number of connections refused since the start.
+    /// Number of connections rejected since the daemon started.
     pub refused: u64,
-    /// The latest refusals, oldest first.
+    /// The most recent rejections, oldest first.
     pub refusals: Vec<RefusalView>,
 }
 
-/// A connection that was refused.
+/// A rejected connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RefusalView {
-    /// When it was refused, in seconds since 1970.
+    /// When it was rejected, in seconds since 1970.
     pub time: u64,
     /// The address it came from.
     pub address: String,
     /// The key of the other side, if the handshake got that far.
     pub key: Option<Fingerprint>,
-    /// The reason for refusing it.
+    /// The reason for rejecting it.
     pub reason: String,
 }
 
-/// What discovery has received since the start.
+/// Discovery statistics since the daemon started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeardView {
-    /// The UDP port that this daemon shares with no other.
+pub struct DiscoveryStats {
+    /// The UDP port that only this daemon listens on.
     pub port: u16,
     /// The UDP port on which all peers of the network send and receive.
     pub shared_port: u16,
@@ -338,11 +349,12 @@ pub struct HeardView {
 /// A link to a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LinkView {
-    /// There is no link, and none is being made.
+    /// There is no link, and no connection attempt.
     None,
-    /// There is no link, because one of the two daemons has too many peers to link to all. That is no obstacle.
+    /// There is no link, because one of the two daemons has too many peers to link to them all. The
+    /// peer is still usable.
     Spare,
-    /// A link is being made.
+    /// A connection attempt is in progress.
     Dialling,
     /// The link is up.
     Up {
@@ -353,7 +365,7 @@ pub enum LinkView {
     Down {
         /// Why it failed or ended.
         reason: String,
-        /// What that means for the user.
+        /// The category of the failure, for advising the user.
         cause: LinkFailure,
     },
 }
@@ -385,14 +397,16 @@ pub struct PeerView {
     pub software: Option<String>,
     /// How busy it is, if it reported that recently.
     pub load: Option<Load>,
-    /// The chain of trust to it: from the key approved on this machine to the peer; empty if it is not trusted.
+    /// The chain of trust to it: from the key approved on this machine to the peer; empty if it is
+    /// not trusted.
     pub chain: Vec<Fingerprint>,
-    /// The chain by which it trusts this machine: from the key it approves to this machine; empty if no known
-    /// statements form one.
+    /// The chain by which the peer trusts this machine, from the key that it approves to this
+    /// machine. Empty if the known statements do not form one.
     pub trusts_me: Vec<Fingerprint>,
     /// Whether it was revoked on this machine.
     pub barred: bool,
-    /// Who has revoked it and when, as far as is known, such as "revoked here on DATE". Reads well after its name.
+    /// Who revoked the peer and when, if known, such as "revoked here on DATE". Worded to follow
+    /// its name.
     pub revocation: Option<String>,
     /// Milliseconds since its last datagram.
     pub heard: Option<u64>,
@@ -400,33 +414,34 @@ pub struct PeerView {
     pub present: bool,
     /// The state of the link to it.
     pub link: LinkView,
-    /// Why it cannot be used; `None` if it can be. Reads well after its name.
+    /// Why the peer cannot be used, or `None` if it can. Worded to follow its name.
     pub obstacle: Option<String>,
     /// The machine's speed as reported by runners, see [`Question::UpdatePerformance`].
     pub performance: Option<u32>,
-    /// What it calls itself.
+    /// The peer's self-reported name.
     pub name: Option<String>,
-    /// What it called itself when it gained trust.
+    /// The peer's name when it was first trusted.
     pub first_name: Option<String>,
-    /// What the user can do about the obstacle, such as a command.
+    /// How the user can fix the obstacle, such as a command to run.
     pub remedy: Option<String>,
-    /// The last time that it refused a run of this machine. That is no obstacle: the next run may be another kind.
+    /// The peer's last rejection of a run from this machine. This does not make it unusable,
+    /// because the next run may be of a different kind.
     pub refusal: Option<RunRefusal>,
 }
 
-/// A peer's last refusal of a run.
+/// A peer's last rejection of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunRefusal {
-    /// When it refused, in seconds since 1970.
+    /// When it happened, in seconds since 1970.
     pub time: u64,
     /// The reason that it gave.
     pub reason: String,
-    /// Number of refusals since it last ran a test.
+    /// Number of rejections since the peer last ran a test.
     pub in_a_row: u32,
 }
 
 impl RunRefusal {
-    /// Whether the peer counts as refusing every run.
+    /// Whether the peer is considered to reject every run.
     pub fn is_constant(&self) -> bool {
         self.in_a_row >= 2
     }

@@ -1,8 +1,9 @@
-//! The Status port: daemons exchange trust statements, and hints at each other's addresses.
+//! The Status port, over which daemons exchange trust statements and address hints.
 //!
-//! The first message of either side is [`TrustYouNow`](StatusMessage::TrustYouNow), and the only one if the other
-//! side's key is not trusted. A side that receives it over a link to a trusted key knows that it is trusted in turn,
-//! since otherwise the other side would have closed the link. So "do you trust me" needs no message.
+//! Each side first sends [`TrustYouNow`](StatusMessage::TrustYouNow), and sends nothing else if it
+//! does not trust the other side's key. Receiving it over a link to a trusted key implies that the
+//! trust is mutual, because otherwise the other side would have closed the link. No separate "do
+//! you trust me" message is needed.
 //!
 //! A link whose dialler set [`pairing`](crate::wire::Hello::pairing) in its Hello carries only
 //! [`Pairing`](StatusMessage::Pairing), in both directions.
@@ -17,16 +18,18 @@ use crate::Fingerprint;
 use crate::hint::SignedHint;
 use crate::pairing::PairingMessage;
 
-/// The port's number, unless it is configured.
+/// The default port number.
 pub const STATUS_PORT: u16 = 9994;
 
-/// The maximum number of issuers in one [`Serials`](StatusMessage::Serials) or [`Want`](StatusMessage::Want).
+/// The maximum number of issuers in one [`Serials`](StatusMessage::Serials) or
+/// [`Want`](StatusMessage::Want).
 pub const MAX_ISSUERS: usize = 512;
 
-/// The maximum number of hints that one message has or requests.
+/// The maximum number of hints that one message contains or requests.
 pub const MAX_HINTS: usize = 128;
 
-/// The largest statement, in bytes, that fits into the single message accepted from a key that is not trusted.
+/// The largest statement, in bytes, that fits into the single message accepted from a key that is
+/// not trusted.
 pub const MAX_BYTES_TO_STRANGERS: usize = 3 << 10;
 
 /// A message on the Status port.
@@ -38,32 +41,36 @@ pub enum StatusMessage {
     Statement(ByteBuf),
     /// The serials of the statements that the sender has of trusted keys.
     Serials(Vec<Serial>),
-    /// A request for the statements of these issuers, as far as the receiver has them.
+    /// Requests the statements of these issuers, if the receiver has them.
     Want(Vec<Fingerprint>),
     /// The sender's load.
     Load(Load),
-    /// A request for [`Pong`](Self::Pong): another daemon has shown the receiver's key, perhaps after a restart.
+    /// Requests a [`Pong`](Self::Pong), because another daemon has presented the receiver's key,
+    /// perhaps after a restart.
     Ping,
-    /// The sender still runs.
+    /// The sender is still running.
     Pong,
-    /// The sender has a link to another daemon with the receiver's key, on the machine with this address.
+    /// The sender has a link to another daemon with the receiver's key, on the machine with this
+    /// address.
     DuplicateKey(IpAddr),
     /// A message between machines that are being paired.
     Pairing(PairingMessage),
-    /// A message for people who watch the cluster.
+    /// A monitoring message.
     Watch(WatchMessage),
-    /// A message about where machines are.
+    /// A message about machine addresses.
     Hint(HintMessage),
 }
 
-/// A message about where machines are.
+/// A message about machine addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HintMessage {
-    /// Hints of any keys: the sender's own, on each new link and whenever it changes, or those that were requested.
+    /// Hints of any keys: the sender's own, on each new link and whenever it changes, or those that
+    /// were requested.
     Hints(Vec<SignedHint>),
-    /// A request for the hints of these issuers, as far as the receiver has any with higher serials.
+    /// Requests the hints of these issuers, if the receiver has any with higher serials.
     Want(Vec<Serial>),
-    /// The sender sees the receiver at this address. Behind NAT, no interface of the receiver has it.
+    /// The receiver's address as the sender sees it. Behind NAT, this is not the address of any of
+    /// its interfaces.
     SeenAt(IpAddr),
 }
 
@@ -74,7 +81,7 @@ pub enum WatchMessage {
     Begin,
     /// Stop sending it.
     End,
-    /// The sender's activity. The receiver [cuts](Activity::sanitized) it to the limits.
+    /// The sender's activity. The receiver [sanitises](Activity::sanitized) it.
     Activity(Box<Activity>),
 }
 
@@ -94,11 +101,11 @@ pub struct Load {
     pub running: u16,
     /// Number of slots claimed by the machine's own user.
     pub claimed: u16,
-    /// Number of clients that are served or wait.
+    /// Number of clients being served or waiting.
     pub waiting: u16,
     /// The one-minute load average in hundredths; `None` where the system does not provide it.
     pub average: Option<u32>,
-    /// Whether it starts no more tests of clients.
+    /// Whether the machine is draining, and so starts no more client tests.
     pub draining: bool,
 }
 
@@ -111,7 +118,8 @@ impl StatusMessage {
             Self::Hint(HintMessage::Hints(hints)) => hints.len() <= MAX_HINTS,
             Self::Hint(HintMessage::Want(issuers)) => issuers.len() <= MAX_HINTS,
             Self::Hint(HintMessage::SeenAt(_)) => true,
-            // The reader of a statement checks its length first.
+            // Statements are not checked here, because their length is checked when they are
+            // parsed.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
             Self::Ping | Self::Pong | Self::DuplicateKey(_) | Self::Watch(_) => true,
         }

@@ -1,4 +1,4 @@
-//! The Work port: a runner has its tests run by a peer that trusts it.
+//! The Work port, over which a runner sends tests to a peer that trusts it.
 //!
 //! ```text
 //!  client                                   peer
@@ -12,31 +12,34 @@
 //!    |-------------- Done ------------------->|   the job ends
 //! ```
 //!
-//! A peer with an empty store sends `WantAll` instead, and gets the tree without a round trip for each level.
+//! A peer with an empty store sends `WantAll` instead, and receives the tree without a round trip
+//! per level.
 //!
-//! **Differences.** A peer that has some of the packet's bases says so by `Bases`. The client may then answer `Want` for a
-//! large blob with `Difference`. If that does not give the blob, the peer sends `Want` again, and gets it whole.
+//! **Differences.** A peer that has some of the packet's bases lists them in `Bases`. The client
+//! may then answer `Want` for a large blob with `Difference`. If that does not reproduce the blob,
+//! the peer sends `Want` again and receives it in full.
 //!
-//! **Large blobs from peer to peer.** If another peer of the run already has a blob, a client may answer `Want` with
-//! `Elsewhere`, once for each blob. It names a key, never an address. If the peer has a link to that holder, it connects
-//! to the holder's Work port and sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
+//! **Large blobs from peer to peer.** If another peer in the run already has a blob, the client may
+//! answer `Want` with `Elsewhere`, once per blob. That message identifies the holder by key, never
+//! by address. If the peer has a link to the holder, it connects to the holder's Work port and
+//! sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
 //!
 //! ```text
 //!  peer                                     holder
-//!    |--------------- Fetch [ ... ] --------->|   first, whatever Queue it is told
+//!    |--------------- Fetch [ ... ] --------->|   sent first, ignoring any Queue
 //!    |  <------------- Pack, Pack ... --------|   pieces of the job's blobs; then Bye, or Refused
 //! ```
 //!
-//! Blobs received this way are verified by their digests as always. On any failure the peer sends `Want` to its
-//! client again.
+//! Blobs received this way are verified by their digests as always. On any failure the peer sends
+//! `Want` to its client again.
 //!
-//! A peer serves several clients at once, and sends `Share` when their number changes.
+//! A peer serves several clients concurrently, and sends `Share` when their number changes.
 //!
-//! **A peer that drains** sends `Draining` and a credit of 0, answers the leases that have not started as withdrawn, and
-//! says Bye after the last result. Clients in its queue get `Draining` too, and keep waiting.
+//! **A draining peer** sends `Draining` and a credit of 0, reports unstarted leases as withdrawn,
+//! and sends Bye after the last result. Queued clients also receive `Draining`, and keep waiting.
 //!
-//! Either side may end the link with Bye. A link that ends without it counts as lost, and its leases are given out
-//! again.
+//! Either side may close the link with Bye. A link that closes without it is considered lost, and
+//! its leases are reassigned.
 
 use std::time::Duration;
 
@@ -47,24 +50,26 @@ use crate::inputs::{DifferencePiece, Digest, MAX_BASES, MAX_PACK_SIZE, Pack};
 use crate::ticket::Ticket;
 use crate::{Fingerprint, Judgement, Outcome, Output, TestCase, TestName};
 
-/// The port's number, unless it is configured.
+/// The default port number.
 pub const WORK_PORT: u16 = 9992;
 
 /// The maximum number of digests in one [`Want`](WorkMessage::Want).
 pub const MAX_WANTED: usize = 4096;
-/// The size in bytes from which a blob may come from another peer.
+/// The minimum size in bytes of a blob that may be fetched from another peer.
 pub const LARGE_BLOB: u64 = 1 << 20;
-/// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or [`Withdraw`](WorkMessage::Withdraw).
+/// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or
+/// [`Withdraw`](WorkMessage::Withdraw).
 pub const MAX_LEASES: usize = 256;
-/// The maximum number of entries in one [`News`](WorkMessage::News); it is sent earlier after [`NEWS_WAIT`] or
-/// [`NEWS_BYTES`].
-pub const MAX_NEWS: usize = 64;
-/// The maximum number of digests in one [`Elsewhere`](WorkMessage::Elsewhere) or [`Fetch`](WorkMessage::Fetch).
+/// The maximum number of entries in one [`News`](WorkMessage::News) batch. A batch is flushed
+/// earlier if it reaches [`MAX_UPDATE_DELAY`] or [`MAX_UPDATE_BYTES`].
+pub const MAX_UPDATES_PER_BATCH: usize = 64;
+/// The maximum number of digests in one [`Elsewhere`](WorkMessage::Elsewhere) or
+/// [`Fetch`](WorkMessage::Fetch).
 pub const MAX_FETCHED: usize = 64;
-/// How long an entry may wait for more before the message is sent.
-pub const NEWS_WAIT: Duration = Duration::from_millis(50);
-/// The maximum number of bytes of output held back before the message is sent.
-pub const NEWS_BYTES: usize = 256 << 10;
+/// The maximum time to hold an entry before its batch is flushed.
+pub const MAX_UPDATE_DELAY: Duration = Duration::from_millis(50);
+/// The maximum number of output bytes to hold before a batch is flushed.
+pub const MAX_UPDATE_BYTES: usize = 256 << 10;
 
 /// A message on the Work port.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -79,10 +84,11 @@ pub enum WorkMessage {
     Packet(ByteBuf),
     /// Peer to client: send these blobs.
     Want(Vec<Digest>),
-    /// Peer to client, at most once and before any `Want`, if the packet [offers](crate::packet::WorkPacket::offers_all)
-    /// it: the store is empty. The client sends the directories level by level, and then all files below [`LARGE_BLOB`],
-    /// each blob once. Each level, and the files, begin a new pack. `Want` for the large
-    /// files may follow at any time.
+    /// Peer to client: the store is empty, so send everything. Sent at most once, before any
+    /// `Want`, and only if the packet [offers](crate::packet::WorkPacket::offers_all) it. The
+    /// client sends the directories level by level, and then all files smaller than [`LARGE_BLOB`],
+    /// each blob once. Each level starts a new pack, as do the files. `Want` for the large files
+    /// may follow at any time.
     WantAll,
     /// Client to peer: some of the wanted blobs.
     Pack(Pack),
@@ -90,9 +96,9 @@ pub enum WorkMessage {
     Bases(Vec<Digest>),
     /// Client to peer: a piece of a wanted blob's difference from one of those bases.
     Difference(DifferencePiece),
-    /// Peer to client: from now on, accept this many leases at a time.
+    /// Peer to client: the peer now accepts this many outstanding leases.
     Ready {
-        /// The peer's slots, plus what a round trip needs.
+        /// The peer's slots, plus enough to cover a round trip.
         credit: u32,
     },
     /// Client to peer: run these tests, in this order.
@@ -100,46 +106,50 @@ pub enum WorkMessage {
     /// Client to peer: the results of these leases are no longer needed.
     Withdraw(Vec<u64>),
     /// Peer to client: what happened to leases, in order.
-    News(Vec<RemoteNews>),
+    News(Vec<LeaseUpdate>),
     /// Client to peer: fetch these blobs from `holder` instead of from me.
     Elsewhere {
         /// Digests of large blobs.
         blobs: Vec<Digest>,
         /// The key of the peer that has them.
         holder: Fingerprint,
-        /// The permission to show there.
+        /// The ticket to present to the holder.
         ticket: Ticket,
     },
-    /// From another peer, instead of a client: send these blobs of the job that the ticket names.
+    /// Peer to holder: send these blobs from the job that the ticket identifies.
     Fetch {
         /// Digests of large blobs.
         blobs: Vec<Digest>,
-        /// The permission of the job's client.
+        /// The ticket issued by the job's client.
         ticket: Ticket,
     },
-    /// Client to peer: nothing more will be assigned, and results of open leases are no longer needed.
+    /// Client to peer: nothing more will be assigned, and results of open leases are no longer
+    /// needed.
     Done,
-    /// Peer to client: the job process died, and with it the tests that were reported as started and not as finished. Only
-    /// Bye follows. The client may come back for a new job.
+    /// Peer to client: the job process died, along with any tests reported as started but not
+    /// finished. Only Bye follows. The client may reconnect for a new job.
     JobDied {
         /// The reason, as text for users.
         reason: String,
     },
     /// Peer to client: the request is rejected, or can no longer be served. Only Bye follows.
     Refused {
-        /// Why the peer refuses.
-        reason: crate::wire::Farewell,
+        /// The reason for the rejection.
+        reason: crate::wire::CloseReason,
     },
-    /// Peer to client: the peer starts no more tests for now. Those that run will end as usual.
+    /// Peer to client: the peer is not starting any more tests for now. Running tests finish
+    /// normally.
     Draining,
-    /// Peer to client, after `Ready` and whenever it changes: who uses the peer. Until then, the client has it alone.
+    /// Peer to client, after `Ready` and on every change: who is using the peer. Until then, the
+    /// client is the only user.
     Share(Share),
 }
 
-/// Who uses the slots of a peer.
+/// How a peer's slots are shared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// Number of clients that are ready for tests, including this one. Each has an equal part of `slots`.
+    /// Number of clients that are ready for tests, including this one. Each has an equal share of
+    /// `slots`.
     pub clients: u16,
     /// Number of slots for all of them.
     pub slots: u16,
@@ -147,7 +157,7 @@ pub struct Share {
     pub local_run: bool,
 }
 
-/// Permission to run one test once; answered by exactly one [`Finished`](RemoteNews::Finished).
+/// Permission to run one test once; answered by exactly one [`Finished`](LeaseUpdate::Finished).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoteLease {
     /// The client's number for the lease, not used before on this link.
@@ -160,7 +170,7 @@ pub struct RemoteLease {
 
 /// What happened to a lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RemoteNews {
+pub enum LeaseUpdate {
     /// The test's process is about to start.
     Started {
         /// The client's number for the lease.
@@ -179,23 +189,25 @@ pub enum RemoteNews {
     },
 }
 
-/// A process that ran to its end, and the verdict on it. Executors use it too, together with the test case.
+/// The output and judgement of a completed process. Executors also use this, together with the test
+/// case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JudgedRun {
-    /// What the process did. Sent without text if it ended as expected and [`RemoteLease::keep_output`] is false.
+    /// The process's output. The streams are omitted if the outcome was expected and
+    /// [`RemoteLease::keep_output`] is false.
     pub output: Output,
-    /// What that means.
+    /// The judgement of that output.
     pub judgement: Judgement,
-    /// How the output differs from the expected file, if it was compared with one and the test has failed; of at
-    /// most [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes and a few lines.
+    /// The diff from the expected file, if the test has one and failed. At most
+    /// [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes, plus a few lines.
     pub difference: Option<String>,
-    /// The run in a warm engine that came before this one, if it has crashed or has ended differently.
+    /// The preceding attempt in a warm engine, if it crashed or had a different result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warm_attempt: Option<Box<JudgedRun>>,
 }
 
 impl JudgedRun {
-    /// Returns the number of bytes in its texts.
+    /// Returns the total size of the strings, in bytes.
     pub fn size(&self) -> usize {
         let output = &self.output;
         let streams = output.stdout.bytes.len() + output.stderr.bytes.len();
@@ -214,7 +226,7 @@ impl JudgedRun {
     reason = "nearly every ending is the large variant"
 )]
 pub enum RemoteEnding {
-    /// The process ran to its end and was judged.
+    /// The process completed and was judged.
     Judged(JudgedRun),
     /// The test has no output to judge, and this is its verdict.
     Failed {
@@ -225,8 +237,8 @@ pub enum RemoteEnding {
     },
     /// The client withdrew the lease, or the peer returns it after sending a credit of 0.
     Withdrawn,
-    /// The peer could not run the test because of a local problem (full disk, no memory, exec format error): no
-    /// verdict.
+    /// The peer could not run the test because of a local problem (full disk, no memory, exec
+    /// format error): no verdict.
     ExecutorError {
         /// The reason, as text for users.
         reason: String,
@@ -243,8 +255,9 @@ impl WorkMessage {
             Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MAX_FETCHED,
             Self::Assign(leases) => leases.len() <= MAX_LEASES,
             Self::Withdraw(leases) => leases.len() <= MAX_LEASES,
-            Self::News(news) => news.len() <= MAX_NEWS,
-            // The readers of packets and packs check their sizes first.
+            Self::News(news) => news.len() <= MAX_UPDATES_PER_BATCH,
+            // Packets and packs are not checked here, because their sizes are checked when they are
+            // parsed.
             Self::Queue { .. }
             | Self::Packet(_)
             | Self::WantAll

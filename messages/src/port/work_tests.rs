@@ -1,4 +1,5 @@
-//! The bytes of each message of the Work port, as the first release that speaks this version writes them.
+//! The bytes of each message of the Work port, as the first release that speaks this version writes
+//! them.
 
 use std::time::Duration;
 
@@ -88,12 +89,12 @@ fn messages() -> Vec<WorkMessage> {
     let endings = [differing, judged, failed, RemoteEnding::Withdrawn, unable]
         .into_iter()
         .zip(1..);
-    let finished = |(ending, lease)| RemoteNews::Finished {
+    let finished = |(ending, lease)| LeaseUpdate::Finished {
         lease,
         ending,
         queued: Duration::from_micros(2500),
     };
-    let news = [RemoteNews::Started { lease: 1, name }]
+    let news = [LeaseUpdate::Started { lease: 1, name }]
         .into_iter()
         .chain(endings.map(finished))
         .collect();

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use crate::System;
 
-/// Quotes one word, unless it is safe as it is.
+/// Quotes one argument, if necessary.
 pub fn word(text: impl AsRef<OsStr>) -> Vec<u8> {
     match System::HOST {
         System::Windows => powershell::word(text).into_bytes(),
@@ -17,12 +17,13 @@ pub fn word(text: impl AsRef<OsStr>) -> Vec<u8> {
     }
 }
 
-/// Quotes words, with spaces between them.
+/// Quotes arguments and joins them with spaces.
 pub fn words(words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Vec<u8> {
     words.into_iter().map(word).collect::<Vec<_>>().join(&b' ')
 }
 
-/// Returns a command for the shell of `system` that runs `argv` with the variables `env`, and without those in `unset`.
+/// Returns a command for the shell of `system` that runs `argv` with the variables `env`, and
+/// without those in `unset`.
 pub fn command(
     system: System,
     env: &BTreeMap<String, String>,
@@ -35,13 +36,14 @@ pub fn command(
     }
 }
 
-/// Returns a [`command`] that changes no variable. Unlike [`words`], it also works if the program needs quotes.
+/// Returns a [`command`] that changes no variable. Unlike [`words`], it also works if the program
+/// needs quotes.
 pub fn call(system: System, argv: &[impl AsRef<OsStr>]) -> Vec<u8> {
     command(system, &BTreeMap::new(), &[], argv)
 }
 
-/// Returns a [`command`] that runs in the directory `dir`, whatever the current one is. It is for the system that has
-/// this directory.
+/// Returns a [`command`] that runs in `dir`, regardless of the current directory. The syntax is
+/// that of the system to which the path belongs.
 pub fn command_in(
     dir: &Path,
     env: &BTreeMap<String, String>,

@@ -5,9 +5,9 @@ use std::ffi::OsStr;
 
 use crate::untrusted::is_harmful;
 
-/// Quotes one word for a POSIX shell: bare if that is safe, otherwise in single quotes, whatever it contains. The crate
-/// `shlex` refuses a NUL and quotes `--stack-size=100` and `a,b`, which are frequent in the commands of tests. It also
-/// writes `"it's "'$x'` where one pair of quotes and a `'\''` are readable.
+/// Quotes one argument for a POSIX shell, if necessary. The `shlex` crate is not used because it
+/// rejects NUL, and needlessly quotes `--stack-size=100` and `a,b`, which are common in test
+/// commands. It also writes `"it's "'$x'` where one pair of quotes and a `'\''` are more readable.
 pub fn word(text: impl AsRef<OsStr>) -> Vec<u8> {
     let bytes = text.as_ref().as_encoded_bytes();
     let safe = |b: &u8| b.is_ascii_alphanumeric() || b"_-+=./,:@%".contains(b);
@@ -51,16 +51,16 @@ pub fn command(
     all.join(&b' ')
 }
 
-/// Quotes a word that cannot be shown as it is: `"$(printf '\033[2J')"`. `$'\x1b[2J'` is shorter, but dash has never heard
-/// of it.
+/// Quotes an argument that contains unprintable characters: `"$(printf '\033[2J')"`. `$'\x1b[2J'`
+/// is shorter, but dash does not support it.
 fn with_escapes(word: &[u8]) -> Vec<u8> {
-    // A shell drops the line feeds at the end of what a command prints.
+    // Command substitution strips trailing newlines, so append those separately.
     let end = word
         .iter()
         .rposition(|byte| *byte != b'\n')
         .map_or(0, |last| last + 1);
     let (printed, feeds) = word.split_at(end);
-    // An option of `printf` would begin in the same way.
+    // Stop `printf` from parsing a leading `-` as an option.
     let mut quoted = if word.starts_with(b"-") {
         b"\"$(printf -- '".to_vec()
     } else {

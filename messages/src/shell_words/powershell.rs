@@ -1,14 +1,15 @@
-//! Commands for PowerShell. Versions before 7.3 drop empty arguments, and the double quotes within arguments.
+//! Commands for PowerShell. Versions before 7.3 drop empty arguments, and the double quotes within
+//! arguments.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 
 use crate::untrusted::is_harmful;
 
-/// The characters that PowerShell takes for a single quote.
+/// The characters that PowerShell treats as a single quote.
 const SINGLE_QUOTES: [char; 5] = ['\'', '‘', '’', '‚', '‛'];
 
-/// Quotes one word, unless it is safe as it is.
+/// Quotes one argument, if necessary.
 pub fn word(text: impl AsRef<OsStr>) -> String {
     let text = text.as_ref().to_string_lossy();
     let is_plain = |char: char| char.is_ascii_alphanumeric() || r"_-+=./:\".contains(char);
@@ -20,7 +21,8 @@ pub fn word(text: impl AsRef<OsStr>) -> String {
     string(&text)
 }
 
-/// Returns a command that sets the variables `env` and removes those in `unset`, for the rest of the session, and runs `argv`.
+/// Returns a command that sets the variables `env` and removes those in `unset`, for the rest of
+/// the session, and runs `argv`.
 pub fn command(
     env: &BTreeMap<String, String>,
     unset: &[String],
@@ -55,7 +57,8 @@ fn variable(name: &str) -> String {
     format!("${{env:{}}}", escaped(name))
 }
 
-/// Returns a string literal: in single quotes, unless the text has characters that must not reach a terminal.
+/// Returns a string literal: in single quotes, unless the text has characters that must not reach a
+/// terminal.
 fn string(text: &str) -> String {
     if text.contains(is_harmful) {
         return format!("\"{}\"", escaped(text));
@@ -70,7 +73,8 @@ fn string(text: &str) -> String {
     quoted + "'"
 }
 
-/// Writes each character that may have a meaning by its number.
+/// Escapes metacharacters with a backtick, and anything other than printable ASCII by its code
+/// point.
 fn escaped(text: &str) -> String {
     let escape = |char: char| match char {
         '"' | '$' | '`' | '{' | '}' => format!("`{char}"),

@@ -1,4 +1,4 @@
-//! The codec of all frames. Only this file uses `snap`.
+//! Encodes and decodes frames. This is the only file that uses `snap`.
 
 use bytes::{Buf, BufMut, BytesMut};
 use serde::Serialize;
@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 
 use super::{CborError, from_cbor};
 
-/// Snappy unpacks at most 64 bytes from every 3, so a valid body is at most 22 times as large as its compressed form.
+/// Snappy unpacks at most 64 bytes from every 3, so a valid body is at most 22 times as large as
+/// its compressed form.
 const MAX_EXPANSION: usize = 22;
 /// The size in bytes of the length that precedes a frame.
 const LENGTH_SIZE: usize = 4;
@@ -26,7 +27,7 @@ impl Limits {
         wire: 4 << 20,
         body: 16 << 20,
     };
-    /// Before that: 4 KiB for either form.
+    /// For a peer whose Hello has not been received yet: 4 KiB, compressed or not.
     pub const GREETING: Self = Self {
         wire: 4 << 10,
         body: 4 << 10,
@@ -43,7 +44,7 @@ pub struct Codec {
 /// Why a message cannot be encoded.
 #[derive(Debug, thiserror::Error)]
 pub enum EncodeError {
-    /// The message has no CBOR form.
+    /// CBOR serialization failed.
     #[error("the message cannot be encoded: {0}")]
     Cbor(#[from] CborError),
     /// The message is too large for snappy.
@@ -62,7 +63,8 @@ pub enum EncodeError {
 /// Why bytes cannot be decoded. The connection is unusable afterwards.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
-    /// The frame claims a size above the limit, compressed or uncompressed, or more than snappy can pack.
+    /// The frame's claimed size, compressed or uncompressed, exceeds the limit or what snappy can
+    /// expand it to.
     #[error("the frame claims {size} bytes, more than the limit of {limit}")]
     TooLarge {
         /// The claimed size in bytes.
@@ -76,7 +78,7 @@ pub enum DecodeError {
     /// The body is not snappy.
     #[error("the frame cannot be decompressed: {0}")]
     Snappy(#[from] snap::Error),
-    /// The body is not the CBOR form of a message.
+    /// The body is not a CBOR-encoded message.
     #[error("the frame holds no message: {0}")]
     Cbor(#[from] CborError),
 }
@@ -98,7 +100,8 @@ impl Codec {
     /// Appends one frame to `out`.
     ///
     /// # Errors
-    /// [`EncodeError`] when the message has no CBOR form or exceeds a limit; `out` is then unchanged.
+    /// [`EncodeError`] when the message has no CBOR form or exceeds a limit; `out` is then
+    /// unchanged.
     pub fn encode<T: Serialize>(
         &mut self,
         message: &T,
@@ -111,7 +114,8 @@ impl Codec {
         let length = packed.len();
         within(length, self.limits.wire)?;
         out.reserve(LENGTH_SIZE + length);
-        // Below Limits::wire, which is far below u32::MAX.
+        // The length is within `Limits::wire`, which is far below `u32::MAX`, so the cast is
+        // lossless.
         out.put_u32(length as u32);
         out.extend_from_slice(&packed);
         self.shrink();
@@ -121,7 +125,8 @@ impl Codec {
     /// Takes one message off the front of `input`; `None` until a whole frame is present.
     ///
     /// # Errors
-    /// [`DecodeError`] for a frame that is too large or malformed; the caller must then close the connection.
+    /// [`DecodeError`] for a frame that is too large or malformed; the caller must then close the
+    /// connection.
     pub fn decode<T: DeserializeOwned>(
         &mut self,
         input: &mut BytesMut,
@@ -142,8 +147,9 @@ impl Codec {
         let Some(packed) = input.get(LENGTH_SIZE..LENGTH_SIZE + length) else {
             return Ok(None);
         };
-        // The unpacked size is the sender's claim, and the buffer is made that large before anything is unpacked. A claim
-        // beyond what snappy can pack into this frame is refused, so that a few bytes cannot reserve megabytes.
+        // The uncompressed size is untrusted, and the buffer is allocated before decompressing.
+        // Reject a size that snappy could not reach from this frame, so that a few bytes cannot
+        // allocate megabytes.
         let size = snap::raw::decompress_len(packed)?;
         let limit = self.limits.body.min(MAX_EXPANSION * length + 64);
         if size > limit {
@@ -290,7 +296,7 @@ mod tests {
             id: case().id,
             outcome: Outcome::Crash,
             as_expected: false,
-            why: Some("ended by signal 11".into()),
+            why: Some("killed by signal 11".into()),
             difference: Some("-a\n+b\n".into()),
             case: Some(case()),
             output: Some(output),

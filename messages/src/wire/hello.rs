@@ -1,8 +1,9 @@
 //! The messages that open, maintain and end a link.
 //!
-//! [`Greeting`] is understood by peers of any versions: its bytes never change, which a test checks. Fields may be
-//! added at the end of a map, since unknown ones are skipped; none may be renamed, removed or given another type.
-//! Everything after Hello is a [`Packet`] and may change with the protocol version.
+//! Peers of every version must understand [`Greeting`], so its encoding is frozen, which a test
+//! enforces. Fields may be added at the end of a map, since unknown fields are skipped, but never
+//! renamed, removed or given a different type. Everything after Hello is a [`Packet`] and may
+//! change with the protocol version.
 
 use std::fmt;
 
@@ -30,9 +31,9 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The version that two peers use: the highest that both support, which is the same seen from either side. `None`
-    /// if they have no version in common.
-    pub fn meet(self, other: Self) -> Option<u16> {
+    /// The version that two peers use: the highest that both support, which is the same seen from
+    /// either side. `None` if they have no version in common.
+    pub fn negotiate(self, other: Self) -> Option<u16> {
         let version = self.newest.min(other.newest);
         (version >= self.oldest.max(other.oldest)).then_some(version)
     }
@@ -49,7 +50,7 @@ impl fmt::Display for Versions {
     }
 }
 
-/// The word that Hello begins with. Deserializing anything else is an error.
+/// The magic string at the start of Hello. Deserializing anything else is an error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Magic;
 
@@ -70,8 +71,8 @@ impl<'de> Deserialize<'de> for Magic {
     }
 }
 
-/// A peer's description of itself; its key is known from the handshake. The texts are not trusted: display them only
-/// through [`untrusted_text`](crate::untrusted_text).
+/// A peer's description of itself. Its key is known from the handshake. The strings are untrusted:
+/// only display them through [`untrusted_text`](crate::untrusted_text).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// Marks the message as Flotilla's.
@@ -86,13 +87,14 @@ pub struct Hello {
     pub arch: String,
     /// Number of tests it runs at a time; 0 for a peer that only sends tests to others.
     pub jobs: u32,
-    /// The [boot](crate::Presence::boot) of a daemon, which tells two daemons with one key apart.
+    /// A daemon's [boot](crate::Presence::boot) value, which distinguishes two daemons that share a
+    /// key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<u64>,
     /// The sender's name; may be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// At the end that dialled: whether the link is for pairing.
+    /// Set by the dialling side if the link is for pairing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub pairing: bool,
     /// On a peer's Work port: how well it confines tests.
@@ -118,12 +120,12 @@ impl Hello {
     }
 }
 
-/// The link is refused. Nothing follows.
+/// Rejects the link. Nothing follows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
     /// The reason, as text for users.
     pub reason: String,
-    /// The protocol versions of the refusing side.
+    /// The protocol versions that the rejecting side supports.
     pub their_version: Versions,
 }
 
@@ -141,12 +143,12 @@ pub enum Greeting {
 pub enum Packet<M> {
     /// A message of the port.
     Message(M),
-    /// Shows that the sender is still there; has no content.
+    /// An empty keep-alive message.
     Heartbeat,
-    /// Ends the link properly. A link that ends without it was lost.
+    /// Closes the link gracefully. A link that closes without this is considered lost.
     Bye {
-        /// Why the sender ends the link.
-        reason: super::Farewell,
+        /// Why the sender is closing the link.
+        reason: super::CloseReason,
     },
 }
 
@@ -274,7 +276,8 @@ mod tests {
     #[test]
     fn a_hello_with_a_deep_unknown_field_is_refused() {
         let with = |depth: usize| {
-            // None of it is compressible: after the length, snappy's length and its tag, the rest is CBOR.
+            // None of it is compressible: after the length, snappy's length and its tag, the rest
+            // is CBOR.
             let mut cbor = HELLO[7..].to_vec();
             let fields = cbor.iter().position(|byte| *byte == 0xa6).unwrap();
             cbor[fields] += 1;
@@ -317,8 +320,8 @@ mod tests {
         fn versions_meet_at_the_highest_that_both_speak(ours in versions(), theirs in versions()) {
             let speaks = |versions: Versions, version| (versions.oldest..=versions.newest).contains(&version);
             let both = (0..6).rev().find(|version| speaks(ours, *version) && speaks(theirs, *version));
-            prop_assert_eq!(ours.meet(theirs), both);
-            prop_assert_eq!(theirs.meet(ours), both);
+            prop_assert_eq!(ours.negotiate(theirs), both);
+            prop_assert_eq!(theirs.negotiate(ours), both);
         }
 
         #[test]

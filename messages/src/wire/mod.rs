@@ -1,8 +1,8 @@
-//! Frames on every TCP port: a big-endian u32 length, then snappy(CBOR(message)); and the messages common to all
-//! links.
+//! The framing used on every TCP port (a big-endian u32 length, then snappy(CBOR(message))), and
+//! the messages common to all links.
 
+mod close_reason;
 mod codec;
-mod farewell;
 mod hello;
 
 use serde::Serialize;
@@ -11,14 +11,14 @@ use serde_cbor::de::SliceRead;
 
 use crate::untrusted::{SHORT, untrusted_text};
 
+pub use close_reason::CloseReason;
 pub use codec::{Codec, DecodeError, EncodeError, Limits};
-pub use farewell::Farewell;
 pub use hello::{Greeting, Hello, Magic, Packet, Refused, SUPPORTED_VERSIONS, Versions};
 
-/// A message has no CBOR form, or bytes are not that of a message.
+/// An error encoding or decoding CBOR.
 ///
-/// The words of serde may quote bytes of another machine ("unknown variant ..."). So they are shown sanitized, and the
-/// original is not offered as a source.
+/// serde's messages may quote bytes from another machine ("unknown variant ..."), so they are
+/// sanitised for display, and the original error is not exposed as a source.
 #[derive(Debug, thiserror::Error)]
 #[error("{}", untrusted_text(.0.to_string(), SHORT))]
 pub struct CborError(serde_cbor::Error);
@@ -39,7 +39,8 @@ pub(crate) fn from_cbor<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CborErro
     Ok(message)
 }
 
-/// Hides the type of a parser. This function is not generic, so that only this crate compiles its code.
+/// Erases the parser's type. This function is not generic, so its code is only compiled in this
+/// crate.
 #[inline(never)]
 fn erase<'de, 'p>(
     parser: &'p mut serde_cbor::Deserializer<SliceRead<'de>>,

@@ -1,4 +1,4 @@
-//! What the systems say in different ways about files: identity, change, ownership, names and room.
+//! Platform-specific file operations: identity, change detection, ownership, names and disk space.
 
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
@@ -15,18 +15,20 @@ use crate::errors::errno;
 /// The permission bits of a file that only its owner can read.
 pub(crate) const PRIVATE_MODE: u32 = 0o600;
 
-/// The values by which a change of a file is noticed without reading it.
+/// The metadata used to detect that a file has changed without reading it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FileStamp {
-    /// The number of the file system on this machine.
+    /// The device ID of the file system.
     pub device: u64,
-    /// The number of the file in its file system; 0 on Windows.
+    /// The inode number; 0 on Windows.
     pub inode: u64,
     /// The size in bytes.
     pub size: u64,
-    /// The last change of the content, in nanoseconds since 1970. Anybody may set it.
+    /// The content modification time (mtime), in nanoseconds since 1970. Programs can set it
+    /// freely.
     pub modified: i64,
-    /// The last change of anything, in nanoseconds since 1970. Nobody can set it. Windows has only `modified`.
+    /// The status change time (ctime), in nanoseconds since 1970. Programs cannot set it. On
+    /// Windows, this equals `modified`.
     pub changed: i64,
     /// The type and the permission bits.
     pub mode: u32,
@@ -40,7 +42,7 @@ pub struct FileSystem {
 }
 
 impl FileSystem {
-    /// Returns the file system of a path; `None` if the system does not tell.
+    /// Returns the file system of a path, or `None` if it cannot be determined.
     pub fn at(path: &Path) -> Option<Self> {
         Some(Self {
             kind: file_system_kind(path)?,
@@ -48,47 +50,48 @@ impl FileSystem {
         })
     }
 
-    /// Whether any change of a file after `now` will change its stamp: see
-    /// [`file_times::are_reliable`]. False for a file of another file system.
+    /// Whether any change to a file after `now` is guaranteed to change its stamp; see
+    /// [`file_times::are_reliable`]. False for a file on another file system.
     pub fn shows_changes(&self, file: &FileStamp, now: i64) -> bool {
         file.device == self.device && file_times::are_reliable(self.kind, file.changed, now)
     }
 }
 
-/// Creates a directory and those above it, as far as they are missing, for this user alone.
+/// Creates a directory and any missing parents, accessible only to this user.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn create_private_dirs(path: &Path) -> io::Result<()> {
     dir_builder(0o700).recursive(true).create(path)
 }
 
-/// The directory of the history in a build.
+/// The name of the history directory inside a build directory.
 pub const BUILD_HISTORY_DIR: &str = ".flotilla";
 
-/// Checks one file or directory, which need not exist.
+/// Checks that a file or directory was not planted by a checkout or another user. It need not
+/// exist.
 ///
 /// # Errors
-/// The file is a link, or another user's.
+/// The file is a symlink, or belongs to another user.
 pub fn check_not_planted(path: &Path) -> io::Result<()> {
     let found = match path.symlink_metadata() {
-        // Another runner has just removed its journal.
+        // A missing file is harmless: another runner may have just removed its journal.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         found => found?,
     };
-    let fault = match other_owner(&found) {
+    let problem = match other_owner(&found) {
         _ if found.is_symlink() => "is a symbolic link".to_owned(),
         Some(uid) => format!("belongs to another user (uid {uid})"),
         None => return Ok(()),
     };
     Err(io::Error::other(format!(
-        "{} {fault}",
+        "{} {problem}",
         path.file_name().unwrap_or_default().display()
     )))
 }
 
-/// Whether the error of an attempt to lock a file means that its file system has no locks, as NFS without lockd and
-/// Lustre without `flock`.
+/// Whether a locking error means that the file system does not support locks, such as NFS without
+/// lockd or Lustre without `flock`.
 fn means_no_locks(error: &io::Error) -> bool {
     matches!(
         errno(error),
@@ -96,7 +99,7 @@ fn means_no_locks(error: &io::Error) -> bool {
     )
 }
 
-/// Puts the error of an attempt to lock a file into words that name the cause.
+/// Adds an explanation to a locking error if the file system does not support locks.
 pub fn lock_error(error: io::Error) -> io::Error {
     if !means_no_locks(&error) {
         return error;
@@ -106,18 +109,18 @@ pub fn lock_error(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), text)
 }
 
-/// The state of a disk, in bytes.
+/// A disk's free space and required reserve, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskSpace {
-    /// What users other than root may still write.
+    /// The space available to non-root users.
     pub free: u64,
-    /// What must stay free.
+    /// The space that must stay free.
     pub floor: u64,
 }
 
 impl DiskSpace {
-    /// Measures the disk of this path, on which `keep_free` bytes must stay free, but at most a
-    /// twentieth of it. `None` if the system does not tell.
+    /// Measures the disk that holds `path`. The reserve is `keep_free` bytes, capped at a twentieth
+    /// of the disk. Returns `None` if the size cannot be determined.
     pub fn measure(path: impl AsRef<Path>, keep_free: u64) -> Option<Self> {
         let (free, total) = free_and_total_space(path.as_ref())?;
         if total == 0 {

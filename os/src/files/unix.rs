@@ -30,7 +30,8 @@ impl From<&Metadata> for FileStamp {
     }
 }
 
-/// An open directory. The system need not walk its whole path again for each file in it.
+/// An open directory handle, which saves the kernel from resolving the full path for each file in
+/// it.
 #[derive(Debug)]
 pub struct Directory(OwnedFd);
 
@@ -38,7 +39,7 @@ impl Directory {
     /// Opens a directory, following links.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn open(path: &Path) -> io::Result<Self> {
         let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
         Ok(Self(rustix::fs::open(path, flags, Mode::empty())?))
@@ -47,7 +48,7 @@ impl Directory {
     /// Returns the stamp of an entry; `None` if it is not a regular file. A link is not followed.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     #[allow(
         clippy::unnecessary_cast,
         reason = "the types of these fields differ between architectures"
@@ -70,7 +71,7 @@ impl Directory {
     /// Opens an entry, as [`open_unfollowed`] does.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn open_file(&self, name: &Path) -> io::Result<File> {
         Ok(retry_on_intr(|| rustix::fs::openat(&self.0, name, UNFOLLOWED, Mode::empty()))?.into())
     }
@@ -85,12 +86,13 @@ const UNFOLLOWED: OFlags = OFlags::RDONLY
 /// Opens a file for reading without following a link, and without waiting for the writer of a pipe.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn open_unfollowed(path: &Path) -> io::Result<File> {
     Ok(retry_on_intr(|| rustix::fs::openat(CWD, path, UNFOLLOWED, Mode::empty()))?.into())
 }
 
-/// Opens a path through any links. A pipe without a writer does not block, and a terminal does not become ours.
+/// Opens a path, following symlinks. Does not block on a pipe without a writer, and does not
+/// acquire a controlling terminal.
 pub(crate) fn open_anywhere(path: &Path) -> io::Result<File> {
     let flags = OFlags::NONBLOCK | OFlags::NOCTTY;
     File::options()
@@ -99,9 +101,9 @@ pub(crate) fn open_anywhere(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Returns the type of the file system of a path, as `statfs` numbers it.
+/// Returns the `statfs` type of a path's file system.
 pub(super) fn file_system_kind(path: &Path) -> Option<u32> {
-    // The types of all file systems fit into 32 bits, whatever the type of the field.
+    // Every file system type fits in 32 bits, regardless of the field's type.
     let kind = rustix::fs::statfs(path).ok()?.f_type;
     #[allow(
         clippy::unnecessary_cast,
@@ -110,13 +112,13 @@ pub(super) fn file_system_kind(path: &Path) -> Option<u32> {
     Some(kind as u32)
 }
 
-/// Returns numbers that no copy of a file has, and that nobody can choose.
+/// Returns an identity for a file that no copy shares and that cannot be forged.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn identity(file: &File) -> io::Result<[u64; 2]> {
     let file = file.metadata()?;
-    // The number of a file that was removed is soon given to another one.
+    // Inode numbers are quickly reused, so include the creation time.
     let age = file
         .created()
         .ok()
@@ -124,7 +126,7 @@ pub fn identity(file: &File) -> io::Result<[u64; 2]> {
     Ok([file.ino(), age.unwrap_or_default().as_micros() as u64])
 }
 
-/// Whether two metadata are those of one file, under whichever names.
+/// Whether both metadata describe the same file, regardless of its path.
 pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     one.dev() == other.dev() && one.ino() == other.ino()
 }
@@ -139,7 +141,7 @@ pub fn is_device(file: fs::FileType) -> bool {
     file.is_char_device()
 }
 
-/// Whether a path leads to a file that is marked as a program, whatever its file system allows.
+/// Whether a path leads to a file with an execute bit, even if its file system forbids execution.
 pub fn has_execute_bit(path: &Path) -> bool {
     path.metadata()
         .is_ok_and(|file| file.is_file() && file.mode() & 0o111 != 0)
@@ -150,39 +152,39 @@ pub fn other_owner(file: &Metadata) -> Option<u32> {
     Some(file.uid()).filter(|&uid| uid != 0 && uid != rustix::process::geteuid().as_raw())
 }
 
-/// Whether a file is this user's or root's, and nobody else may read or write it.
+/// Whether a file belongs to this user or root, and nobody else may read or write it.
 pub fn is_private(file: &Metadata) -> bool {
     matches!(file.mode() & 0o777, PRIVATE_MODE | 0o400) && other_owner(file).is_none()
 }
 
-/// Returns options by which a new file is one that only its owner can read.
+/// Returns options that create a file readable only by its owner.
 pub fn private_options() -> OpenOptions {
     let mut options = File::options();
     options.mode(PRIVATE_MODE);
     options
 }
 
-/// Returns a builder of directories with these permission bits.
+/// Returns a builder that creates directories with these permission bits.
 pub(crate) fn dir_builder(mode: u32) -> DirBuilder {
     let mut builder = DirBuilder::new();
     builder.mode(mode);
     builder
 }
 
-/// Makes new files get these permission bits.
+/// Sets the permission bits for newly created files.
 pub(crate) fn set_mode(options: &mut cap_std::fs::OpenOptions, mode: u32) {
     cap_std::fs::OpenOptionsExt::mode(options, mode);
 }
 
-/// Makes a file one that only its owner can read.
+/// Makes a file readable only by its owner.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn make_private(file: &File) -> io::Result<()> {
     file.set_permissions(Permissions::from_mode(PRIVATE_MODE))
 }
 
-/// Whether a file is this user's.
+/// Whether a file belongs to this user.
 pub(crate) fn is_own(file: &Metadata) -> bool {
     file.uid() == rustix::process::geteuid().as_raw()
 }
@@ -190,7 +192,7 @@ pub(crate) fn is_own(file: &Metadata) -> bool {
 /// Creates a symbolic link to a file.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, link)
 }
@@ -200,19 +202,21 @@ pub(crate) fn link_below(dir: &cap_std::fs::Dir, target: &Path, link: &Path) -> 
     dir.symlink_contents(target, link)
 }
 
-/// Whether an attempt to replace or remove a file has failed only because the file is mounted in its place, as containers do.
+/// Whether replacing or removing a file failed only because the file is bind-mounted, as in
+/// containers.
 pub fn is_held_in_place(error: &io::Error) -> bool {
-    // The directory around such a file is read-only with `--sandbox`.
+    // Also accept a read-only file system: with `--sandbox`, a bind-mounted file's directory is
+    // read-only.
     matches!(
         error.kind(),
         io::ErrorKind::ResourceBusy | io::ErrorKind::ReadOnlyFilesystem
     )
 }
 
-/// Does nothing: no program can keep others from replacing a file.
+/// Does nothing, since on Unix no program can prevent others from replacing a file.
 ///
 /// # Errors
-/// None on this system.
+/// Never fails on this platform.
 pub fn check_not_locked(_: &Path) -> io::Result<()> {
     Ok(())
 }
@@ -222,7 +226,7 @@ pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result
     file.read_at(buffer, offset)
 }
 
-/// Frees the first bytes of a file, where the system and the file system have holes.
+/// Deallocates the first `bytes` of a file, if the OS and the file system support sparse files.
 pub(crate) fn free_space(file: &File, bytes: u64) {
     #[cfg(target_os = "linux")]
     {
@@ -238,7 +242,7 @@ pub(crate) fn free_space(file: &File, bytes: u64) {
     let _ = (file, bytes);
 }
 
-/// Fills `buffer` from this offset of a file, without changing where the next read begins.
+/// Fills `buffer` from this offset of a file, without moving the file position.
 ///
 /// # Errors
 /// The file is too short, or cannot be read.
@@ -251,19 +255,20 @@ pub fn os_string(bytes: impl Into<Vec<u8>>) -> OsString {
     OsString::from_vec(bytes.into())
 }
 
-/// Opens a file that is only there to be locked, and creates it if need be. A link is not followed.
+/// Opens a lock file, creating it if necessary. Symlinks are not followed.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn open_lock_file(path: &Path) -> io::Result<File> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     Ok(rustix::fs::open(path, flags, Mode::from_raw_mode(0o666))?.into())
 }
 
-/// Tells readers, until the file is closed, that more may be written to it.
+/// Signals to readers that the file may still grow. The mark lasts until the file is closed.
 ///
 /// # Errors
-/// Of the kind `WouldBlock` if another process has marked the file, or is just [asking](is_being_written).
+/// `WouldBlock` if another process has marked the file, or is currently [checking
+/// it](is_being_written).
 pub fn mark_as_being_written(file: &File) -> io::Result<()> {
     Ok(file.try_lock()?)
 }
@@ -282,14 +287,15 @@ pub fn lacks_record_locks(file: &File) -> bool {
     locked.is_err_and(|error| means_no_locks(&error.into()))
 }
 
-/// Returns how many bytes users other than root may still write to the disk of a path, and its size.
+/// Returns how many bytes users other than root may still write to the disk of a path, and its
+/// size.
 pub(super) fn free_and_total_space(path: &Path) -> Option<(u64, u64)> {
     let disk = rustix::fs::statvfs(path).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
     Some((bytes(disk.f_bavail), bytes(disk.f_blocks)))
 }
 
-/// Whether this user can write nothing more to the file system of a directory.
+/// Whether a directory's file system has no space left for this user.
 pub fn is_disk_full(dir: &Path) -> bool {
     rustix::fs::statvfs(dir).is_ok_and(|disk| {
         disk.f_blocks > 0

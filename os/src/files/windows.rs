@@ -1,4 +1,5 @@
-//! Files on Windows. They have no owner and no permission bits here: a new file gets the access rights of its directory.
+//! Files on Windows. Owners and permission bits are not used here: a new file inherits its
+//! directory's access rights.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
@@ -20,8 +21,9 @@ use windows_sys::Win32::Storage::FileSystem::{
 
 use super::FileStamp;
 
-/// The high half of the offset of the byte that is locked while a file is being written. A lock on Windows keeps
-/// others from reading the locked bytes, so this one lies far beyond the end of any file.
+/// The high 32 bits of the offset of the byte that is locked while a file is being written. Windows
+/// locks prevent others from reading the locked bytes, so this one lies far beyond the end of any
+/// file.
 const MARK_OFFSET_HIGH: u32 = 1 << 30;
 
 impl From<&Metadata> for FileStamp {
@@ -42,7 +44,7 @@ impl From<&Metadata> for FileStamp {
     }
 }
 
-/// A directory, in which files are found by their whole paths.
+/// A directory, whose files are accessed by their full paths.
 #[derive(Debug)]
 pub struct Directory(PathBuf);
 
@@ -50,7 +52,7 @@ impl Directory {
     /// Remembers the path of a directory.
     ///
     /// # Errors
-    /// None on this system.
+    /// Never fails on this platform.
     pub fn open(path: &Path) -> io::Result<Self> {
         Ok(Self(path.to_owned()))
     }
@@ -58,7 +60,7 @@ impl Directory {
     /// Returns the stamp of an entry; `None` if it is not a regular file. A link is not followed.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn stamp(&self, name: &Path) -> io::Result<Option<FileStamp>> {
         let file = self.0.join(name).symlink_metadata()?;
         Ok(file.is_file().then(|| FileStamp::from(&file)))
@@ -67,7 +69,7 @@ impl Directory {
     /// Opens an entry, as [`open_unfollowed`] does.
     ///
     /// # Errors
-    /// An error of the system.
+    /// An I/O error.
     pub fn open_file(&self, name: &Path) -> io::Result<File> {
         open_unfollowed(&self.0.join(name))
     }
@@ -76,7 +78,7 @@ impl Directory {
 /// Opens a file for reading, unless it is a link.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn open_unfollowed(path: &Path) -> io::Result<File> {
     if path.is_symlink() {
         return Err(io::Error::other("it is a symbolic link"));
@@ -84,7 +86,7 @@ pub fn open_unfollowed(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// Opens a file or a directory through any links.
+/// Opens a file or directory, following symlinks.
 pub(crate) fn open_anywhere(path: &Path) -> io::Result<File> {
     File::options()
         .read(true)
@@ -92,51 +94,53 @@ pub(crate) fn open_anywhere(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Returns `None`: anybody can set the times of a file here, so no cache may rely on them.
+/// Returns `None`: on Windows any program can set a file's timestamps, so no cache may rely on
+/// them.
 pub(super) fn file_system_kind(_: &Path) -> Option<u32> {
     None
 }
 
-/// Returns numbers that no copy of a file has, and that nobody can choose.
+/// Returns an identity for a file that no copy shares and that cannot be forged.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn identity(file: &File) -> io::Result<[u64; 2]> {
-    // NTFS counts in the number of a file how often its place has been used.
+    // An NTFS file ID already counts how many times its slot has been reused, so the creation time
+    // is not needed.
     Ok([cap_std::fs::Metadata::from_file(file)?.ino(), 0])
 }
 
-/// Whether two metadata are those of one file, as far as its size and time tell.
+/// Whether both metadata describe the same file, judging by size and modification time.
 pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     FileStamp::from(one) == FileStamp::from(other)
 }
 
-/// Returns false: a directory has no named pipes here.
+/// Returns false: Windows directories contain no named pipes.
 pub fn is_pipe(_: fs::FileType) -> bool {
     false
 }
 
-/// Returns false: a directory has no devices here.
+/// Returns false: Windows directories contain no devices.
 pub fn is_device(_: fs::FileType) -> bool {
     false
 }
 
-/// Whether a path leads to a file that is marked as a program, which its extension does here.
+/// Whether a path leads to an executable file, which on Windows depends on its extension.
 pub fn has_execute_bit(path: &Path) -> bool {
     System::has_windows_program_extension(path) && path.is_file()
 }
 
-/// Returns `None`: owners are not looked at.
+/// Returns `None`: ownership is not checked on Windows.
 pub fn other_owner(_: &Metadata) -> Option<u32> {
     None
 }
 
-/// Returns false: access rights are not looked at, so no file is known to be private.
+/// Returns false: access rights are not checked on Windows, so no file is known to be private.
 pub fn is_private(_: &Metadata) -> bool {
     false
 }
 
-/// Returns the usual options.
+/// Returns the default options.
 pub fn private_options() -> OpenOptions {
     File::options()
 }
@@ -147,10 +151,10 @@ pub(crate) fn dir_builder(_mode: u32) -> DirBuilder {
 
 pub(crate) fn set_mode(_: &mut cap_std::fs::OpenOptions, _mode: u32) {}
 
-/// Leaves a file as it is.
+/// Does nothing on Windows.
 ///
 /// # Errors
-/// None on this system.
+/// Never fails on this platform.
 pub fn make_private(_: &File) -> io::Result<()> {
     Ok(())
 }
@@ -162,7 +166,7 @@ pub(crate) fn is_own(_: &Metadata) -> bool {
 /// Copies a file, since ordinary users may not create symbolic links.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
     fs::copy(target, link).map(drop)
 }
@@ -172,16 +176,17 @@ pub(crate) fn link_below(dir: &cap_std::fs::Dir, target: &Path, link: &Path) -> 
     dir.write(link, fs::read(target)?)
 }
 
-/// Whether an attempt to replace or remove a file may have failed only because another program has it open.
+/// Whether an attempt to replace or remove a file may have failed only because another program has
+/// it open.
 pub fn is_held_in_place(error: &io::Error) -> bool {
     let code = error.raw_os_error().map(i32::cast_unsigned);
     matches!(code, Some(ERROR_ACCESS_DENIED | ERROR_SHARING_VIOLATION))
 }
 
-/// Checks that no program has opened a file in a way that keeps others from writing it.
+/// Checks that no program has opened a file in a way that prevents others from writing to it.
 ///
 /// # Errors
-/// A program has done so.
+/// Another program has locked the file.
 pub fn check_not_locked(path: &Path) -> io::Result<()> {
     match File::options().write(true).open(path) {
         Err(error) if error.raw_os_error() == Some(ERROR_SHARING_VIOLATION.cast_signed()) => {
@@ -198,7 +203,7 @@ pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result
 
 pub(crate) fn free_space(_: &File, _bytes: u64) {}
 
-/// Fills `buffer` from this offset of a file, without changing where the next read begins.
+/// Fills `buffer` from this offset of a file, without moving the file position.
 ///
 /// # Errors
 /// The file is too short, or cannot be read.
@@ -211,15 +216,15 @@ pub fn read_exact_at(mut file: &File, buffer: &mut [u8], offset: u64) -> io::Res
     read
 }
 
-/// Returns the name or argument with these bytes. Those that are not UTF-8 are replaced.
+/// Returns the name or argument with these bytes, replacing invalid UTF-8.
 pub fn os_string(bytes: impl Into<Vec<u8>>) -> OsString {
     String::from_utf8_lossy(&bytes.into()).into_owned().into()
 }
 
-/// Opens a file that is only there to be locked, and creates it if need be.
+/// Opens a lock file, creating it if necessary.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn open_lock_file(path: &Path) -> io::Result<File> {
     File::options()
         .write(true)
@@ -228,10 +233,11 @@ pub fn open_lock_file(path: &Path) -> io::Result<File> {
         .open(path)
 }
 
-/// Tells readers, until the file is closed, that more may be written to it.
+/// Signals to readers that the file may still grow. The mark lasts until the file is closed.
 ///
 /// # Errors
-/// Of the kind `WouldBlock` if another process has marked the file, or is just [asking](is_being_written).
+/// `WouldBlock` if another process has marked the file, or is currently [checking
+/// it](is_being_written).
 pub fn mark_as_being_written(file: &File) -> io::Result<()> {
     // SAFETY: The handle is open, and the call takes no pointer.
     if unsafe { LockFile(file.as_raw_handle(), 0, MARK_OFFSET_HIGH, 1, 0) } != 0 {
@@ -264,7 +270,8 @@ pub(super) fn free_and_total_space(dir: &Path) -> Option<(u64, u64)> {
     let name: Vec<u16> = dir.as_os_str().encode_wide().chain([0]).collect();
     let mut free = 0;
     let mut total = 0;
-    // SAFETY: The name ends with NUL. The call writes only to the two numbers, and allows null for the third.
+    // SAFETY: The name ends with NUL. The call writes only to the two numbers, and allows null for
+    // the third.
     let found = unsafe {
         GetDiskFreeSpaceExW(
             name.as_ptr(),
@@ -276,7 +283,7 @@ pub(super) fn free_and_total_space(dir: &Path) -> Option<(u64, u64)> {
     (found != 0).then_some((free, total))
 }
 
-/// Whether this user can write nothing more to the disk of a directory.
+/// Whether a directory's disk has no space left for this user.
 pub fn is_disk_full(dir: &Path) -> bool {
     matches!(free_and_total_space(dir), Some((0, 1..)))
 }

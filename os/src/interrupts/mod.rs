@@ -1,4 +1,5 @@
-//! Requests from outside to end or to pause this process: Ctrl-C, Ctrl-Z, `kill`, a closed terminal.
+//! External requests to terminate or suspend this process: Ctrl-C, Ctrl-Z, `kill`, or a closed
+//! terminal.
 
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
@@ -12,28 +13,29 @@ use flotilla_messages::{ExitCode, StopReason};
 
 pub use self::system::*;
 
-/// Whether a request to end this process came, and what it means.
+/// Whether a termination signal was received, and the stop reason that it maps to.
 type RequestFlag = (Arc<AtomicBool>, StopReason);
 
-/// Catches requests to end this process from its start on. Unless a run handles them, a thread ends the program: what the
-/// main thread does then may take long, such as reading a directory on a server that is gone.
+/// Catches termination signals from startup onwards. Unless a run is handling them, a background
+/// thread exits the process, because the main thread may be blocked for a long time, for example
+/// reading a directory on an unreachable server.
 #[derive(Clone)]
 pub struct InterruptWatch(Arc<WatchState>);
 
 struct WatchState {
     signals: Vec<RequestFlag>,
-    /// Which signals end the program. The thread holds the lock while it does that.
+    /// Which signals terminate the program. The thread holds this lock while it exits.
     ending: Mutex<EndingSignals>,
-    /// Wakes the thread, as the signals do.
+    /// Wakes the thread. The signal handlers write to the same pipe.
     waking: PipeWriter,
 }
 
-/// Which signals end the program.
+/// Which signals terminate the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EndingSignals {
     None,
     All,
-    /// All but SIGINT, which is for a debugger.
+    /// All except SIGINT, which is left to a debugger.
     Termination,
 }
 
@@ -48,11 +50,11 @@ impl EndingSignals {
 }
 
 impl InterruptWatch {
-    /// Starts to catch signals. None ends the program before [`InterruptWatch::arm`] is called. `end` is called before that,
-    /// on the thread, and returns the exit code.
+    /// Starts catching signals. No signal terminates the program until [`InterruptWatch::arm`] is
+    /// called. Just before exiting, the background thread calls `end`, which returns the exit code.
     ///
     /// # Errors
-    /// No descriptor or thread is left.
+    /// Fails if the process is out of file descriptors or threads.
     pub fn start(end: impl Fn(StopReason) -> ExitCode + Send + 'static) -> io::Result<Self> {
         let (waiting, waking) = io::pipe()?;
         let signals = flag_requests(&waking)?;
@@ -68,22 +70,23 @@ impl InterruptWatch {
         Ok(watch)
     }
 
-    /// From now on, a signal ends the program; also one that came since the last run.
+    /// Makes signals terminate the program, including one received since the last run.
     pub fn arm(&self) {
         self.0.change(EndingSignals::All);
     }
 
-    /// From now on, SIGINT no longer ends the program.
-    pub fn leave_interrupts(&self) {
+    /// Stops SIGINT from terminating the program.
+    pub fn stop_exiting_on_sigint(&self) {
         self.0.change(EndingSignals::Termination);
     }
 
-    /// From now on, a run handles signals. Waits for ever if one is just ending the program.
+    /// Hands signal handling over to a run. Never returns if a signal is already terminating the
+    /// program.
     pub fn disarm(&self) {
         self.0.change(EndingSignals::None);
     }
 
-    /// Returns what the signal means that came, if one did.
+    /// Returns the stop reason of the signal that was received, if any.
     pub fn reason(&self) -> Option<StopReason> {
         self.0.received(EndingSignals::All)
     }
@@ -101,14 +104,14 @@ impl WatchState {
 
     fn change(&self, ending: EndingSignals) {
         *self.ending() = ending;
-        // If this fails, the pipe is full, and the thread is awake.
+        // If this fails, the pipe is full, so the thread will wake anyway.
         let _ = (&self.waking).write(&[0]);
     }
 
-    /// Returns what one of these signals means that came.
+    /// Returns the stop reason of a received signal that is included in `ending`.
     fn received(&self, ending: EndingSignals) -> Option<StopReason> {
-        let counts = |(came, reason): &&RequestFlag| {
-            came.load(Ordering::Relaxed) && ending.includes(*reason)
+        let counts = |(received, reason): &&RequestFlag| {
+            received.load(Ordering::Relaxed) && ending.includes(*reason)
         };
         self.signals.iter().find(counts).map(|(_, reason)| *reason)
     }

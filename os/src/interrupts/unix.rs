@@ -1,6 +1,6 @@
-//! The signals of Linux and macOS that end or pause this process.
+//! The signals that terminate or suspend this process on Linux and macOS.
 //!
-//! SIGHUP and SIGTSTP stay ignored if they were when this process started, as under `nohup`.
+//! SIGHUP and SIGTSTP stay ignored if they were ignored at startup, as under `nohup`.
 
 use std::io::{self, PipeWriter};
 use std::os::unix::process::CommandExt;
@@ -17,7 +17,7 @@ use tokio::signal::unix;
 
 use super::RequestFlag;
 
-/// Returns the signals that ask this process to end, with their meanings.
+/// Returns the termination signals, with their stop reasons.
 fn ending_signals() -> Vec<(i32, StopReason)> {
     let mut signals = vec![
         (SIGINT, StopReason::Interrupted),
@@ -29,14 +29,14 @@ fn ending_signals() -> Vec<(i32, StopReason)> {
     signals
 }
 
-/// Requests to end this process, for a task of tokio. They stay caught after this is dropped.
+/// An async stream of termination requests. The signals stay caught after this is dropped.
 pub struct Interrupts(Vec<(unix::Signal, StopReason)>);
 
 impl Interrupts {
-    /// Begins to catch the requests. Must be called in a runtime.
+    /// Starts catching the signals. Must be called in a tokio runtime.
     ///
     /// # Errors
-    /// The system does not allow it.
+    /// A signal handler cannot be installed.
     pub fn catch() -> io::Result<Self> {
         let mut signals = Vec::new();
         for (signal, reason) in ending_signals() {
@@ -45,7 +45,8 @@ impl Interrupts {
         Ok(Self(signals))
     }
 
-    /// Waits for the next request, which is [`StopReason::Interrupted`] or [`StopReason::Terminated`].
+    /// Waits for the next request, which is [`StopReason::Interrupted`] or
+    /// [`StopReason::Terminated`].
     pub async fn next(&mut self) -> StopReason {
         std::future::poll_fn(|context| {
             for (signal, reason) in &mut self.0 {
@@ -59,14 +60,16 @@ impl Interrupts {
     }
 }
 
-/// Makes a command share this process's place in the terminal, so that it can read keys there, and
-/// Ctrl-Z stops both. Ctrl-C is for the command: from now on, it does not end this process.
+/// Puts a command in this process's process group, so that it can read from the terminal and Ctrl-Z
+/// suspends both. From this call on, Ctrl-C goes to the command and no longer terminates this
+/// process.
 pub fn share_terminal(command: &mut Command) {
     command.process_group(getpgrp().as_raw_nonzero().get());
     survive(&[SIGINT, SIGQUIT]);
 }
 
-/// Gives signals a handler that does nothing. Unlike ignoring them, that does not pass to children.
+/// Installs a no-op handler for these signals. Unlike ignoring them, this is not inherited by
+/// children.
 pub(crate) fn survive(signals: &[i32]) {
     for &signal in signals {
         if let Err(error) = signal_hook::flag::register(signal, Arc::default()) {
@@ -75,31 +78,32 @@ pub(crate) fn survive(signals: &[i32]) {
     }
 }
 
-/// Returns a flag for each request to end this process. A request sets its flag, and then writes to `waking`.
+/// Returns a flag for each termination signal. A signal sets its flag, then writes to `waking`.
 pub(super) fn flag_requests(waking: &PipeWriter) -> io::Result<Vec<RequestFlag>> {
     let mut flags = Vec::new();
     for (signal, reason) in ending_signals() {
-        let came = Arc::new(AtomicBool::new(false));
-        signal_hook::flag::register(signal, Arc::clone(&came))?;
+        let received = Arc::new(AtomicBool::new(false));
+        signal_hook::flag::register(signal, Arc::clone(&received))?;
         signal_hook::low_level::pipe::register(signal, waking.try_clone()?)?;
-        flags.push((came, reason));
+        flags.push((received, reason));
     }
     Ok(flags)
 }
 
-/// The handling of SIGTSTP. When it is dropped, the signal stops this process again, as by default.
+/// A guard that handles SIGTSTP. Dropping it restores the default action, which suspends this
+/// process.
 pub struct CtrlZ {
-    /// False if the signal was ignored when this process started. Then it stays ignored.
+    /// Whether the signal is handled. A signal that was ignored at startup stays ignored.
     handled: bool,
 }
 
 impl CtrlZ {
-    /// Handles no signal.
+    /// Returns a guard that does not handle the signal.
     pub fn unhandled() -> Self {
         Self { handled: false }
     }
 
-    /// Begins to handle SIGTSTP.
+    /// Starts handling SIGTSTP.
     pub fn handle() -> Self {
         let handled = !is_ignored(SIGTSTP);
         if handled {
@@ -108,13 +112,14 @@ impl CtrlZ {
         Self { handled }
     }
 
-    /// Returns whether Ctrl-Z was pressed since the last call.
+    /// Returns whether Ctrl-Z was pressed since the last call, and clears that state.
     pub fn is_wanted(&self) -> bool {
         self.handled && PRESSED.swap(false, Ordering::Relaxed)
     }
 
-    /// Stops this process until a shell resumes it. Returns at once if no shell could do that. The shell sees SIGTSTP, as
-    /// from any other program: no handler may be installed then.
+    /// Suspends this process until a shell resumes it, or returns immediately if there is no job
+    /// control shell to do so. The handler is removed in the meantime, so that the shell sees
+    /// SIGTSTP as it would from any other program.
     pub fn suspend(&self) {
         release();
         let _ = kill_process(getpid(), Signal::TSTP);
@@ -130,33 +135,37 @@ impl Drop for CtrlZ {
     }
 }
 
-/// Whether Ctrl-Z was pressed since the last look. Signal handlers can use nothing but statics.
+/// Whether Ctrl-Z was pressed since the last check. A static, because signal handlers can access
+/// nothing else.
 static PRESSED: AtomicBool = AtomicBool::new(false);
 
 extern "C" fn note_press(_signal: libc::c_int) {
     PRESSED.store(true, Ordering::Relaxed);
 }
 
-/// From now on, Ctrl-Z does not stop this process, but is noted for [`take_press`]. Interrupted system calls restart.
+/// Makes Ctrl-Z set [`PRESSED`] instead of suspending this process. Interrupted system calls
+/// restart.
 ///
-/// signal-hook and tokio are of no use here: they cannot give a signal its default action back.
+/// signal-hook and tokio are unsuitable here, because they cannot restore a signal's default
+/// action.
 fn catch() {
-    // SAFETY: The handler has the signature that signal(2) expects. It only stores to an atomic, which is allowed
-    // wherever a thread is interrupted.
+    // SAFETY: The handler has the signature that signal(2) expects. It only stores to an atomic,
+    // which is allowed wherever a thread is interrupted.
     unsafe { libc::signal(libc::SIGTSTP, note_press as *const () as libc::sighandler_t) };
 }
 
-/// From now on, Ctrl-Z stops this process, as it does by default.
+/// Restores the default action, so that Ctrl-Z suspends this process.
 fn release() {
     // SAFETY: The default action runs no code in this process.
     unsafe { libc::signal(libc::SIGTSTP, libc::SIG_DFL) };
 }
 
-/// Returns true if this process ignores the signal with this number, as it may have inherited from its parent.
+/// Whether this process ignores `signal`, a setting that it may have inherited from its parent.
 pub(crate) fn is_ignored(signal: i32) -> bool {
     // SAFETY: The structure has only numbers and an optional pointer, for which zero is valid.
     let mut action: libc::sigaction = unsafe { mem::zeroed() };
-    // SAFETY: Without a new action, the call changes nothing. It writes only to `action`, which is ours.
+    // SAFETY: Without a new action, the call changes nothing. It writes only to `action`, which is
+    // ours.
     let result = unsafe { libc::sigaction(signal, ptr::null(), &raw mut action) };
     result == 0 && action.sa_sigaction == libc::SIG_IGN
 }

@@ -1,4 +1,4 @@
-//! The events of a console on Windows: Ctrl-C, Ctrl-Break, and its window being closed.
+//! Console events on Windows: Ctrl-C, Ctrl-Break, and closing the window.
 
 use std::io::{self, PipeWriter, Write};
 use std::process::Command;
@@ -10,19 +10,20 @@ use tokio::signal::windows::{CtrlBreak, CtrlC, CtrlClose, ctrl_break, ctrl_c, ct
 
 use super::RequestFlag;
 
-/// Requests to end this process, for a task of tokio.
+/// An async stream of termination requests.
 pub struct Interrupts(CtrlC, CtrlBreak, CtrlClose);
 
 impl Interrupts {
-    /// Begins to catch the requests.
+    /// Starts catching the console events.
     ///
     /// # Errors
-    /// The system does not allow it.
+    /// A handler cannot be installed.
     pub fn catch() -> io::Result<Self> {
         Ok(Self(ctrl_c()?, ctrl_break()?, ctrl_close()?))
     }
 
-    /// Waits for the next request, which is [`StopReason::Interrupted`] or [`StopReason::Terminated`].
+    /// Waits for the next request, which is [`StopReason::Interrupted`] or
+    /// [`StopReason::Terminated`].
     pub async fn next(&mut self) -> StopReason {
         tokio::select! {
             _ = self.0.recv() => StopReason::Interrupted,
@@ -32,7 +33,8 @@ impl Interrupts {
     }
 }
 
-/// Returns a flag for each request to end this process. A request sets its flag, and then writes to `waking`.
+/// Returns a flag for each kind of termination request. A request sets its flag, then writes to
+/// `waking`.
 pub(super) fn flag_requests(waking: &PipeWriter) -> io::Result<Vec<RequestFlag>> {
     let reasons = [StopReason::Interrupted, StopReason::Terminated];
     let flags = reasons.map(|reason| (Arc::new(AtomicBool::new(false)), reason));
@@ -45,8 +47,8 @@ pub(super) fn flag_requests(waking: &PipeWriter) -> io::Result<Vec<RequestFlag>>
         .spawn(move || {
             loop {
                 let reason = runtime.block_on(interrupts.next());
-                for (came, meaning) in &flags {
-                    came.fetch_or(*meaning == reason, Ordering::Relaxed);
+                for (received, meaning) in &flags {
+                    received.fetch_or(*meaning == reason, Ordering::Relaxed);
                 }
                 if waking.write_all(&[0]).is_err() {
                     return;
@@ -59,16 +61,16 @@ pub(super) fn flag_requests(waking: &PipeWriter) -> io::Result<Vec<RequestFlag>>
 /// Does nothing: a command shares the console of this process anyway.
 pub fn share_terminal(_: &mut Command) {}
 
-/// The handling of Ctrl-Z, which pauses nothing on Windows.
+/// A no-op: Ctrl-Z does not suspend processes on Windows.
 pub struct CtrlZ;
 
 impl CtrlZ {
-    /// Handles nothing.
+    /// Returns a no-op guard.
     pub fn unhandled() -> Self {
         Self
     }
 
-    /// Handles nothing.
+    /// Returns a no-op guard.
     pub fn handle() -> Self {
         Self
     }
@@ -78,6 +80,6 @@ impl CtrlZ {
         false
     }
 
-    /// Returns at once.
+    /// Returns immediately.
     pub fn suspend(&self) {}
 }

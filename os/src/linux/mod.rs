@@ -1,4 +1,4 @@
-//! What only Linux has. Outside of this crate, it is for the code that stays Linux-only: the
+//! Linux-specific APIs. Outside this crate, they are only for code that is itself Linux-only: the
 //! sandbox, the daemon and its workspaces.
 
 pub mod namespaces;

@@ -1,4 +1,4 @@
-//! Linux's user and network namespaces, and mounts that map owners.
+//! Linux user and network namespaces, and ID-mapped mounts.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -15,16 +15,17 @@ use rustix::process::{
 };
 use socket2::{Domain, Socket, Type};
 
-/// Moves this process into a new network namespace that has only a loopback interface. The process
-/// must have one thread.
+/// Moves this process into a new network namespace with only a loopback interface. The process must
+/// be single-threaded.
 ///
 /// # Errors
-/// The system does not allow it. The text names the step that failed.
+/// The system does not permit it. The message identifies the step that failed.
 pub fn isolate_network() -> io::Result<()> {
     let cannot =
         |what, error: io::Error| io::Error::new(error.kind(), format!("cannot {what}: {error}"));
     let enter = || unshare(CloneFlags::CLONE_NEWNET).map_err(io::Error::from);
-    // A user namespace is the second choice, because root could not change to other users in it.
+    // Create a user namespace only as a last resort, because root cannot switch to other users
+    // inside one.
     if enter().is_err() {
         enter_user_namespace().map_err(|error| cannot("create a user namespace", error))?;
         enter().map_err(|error| cannot("create a network namespace", error))?;
@@ -39,7 +40,8 @@ pub fn isolate_network() -> io::Result<()> {
 pub fn enter_user_namespace() -> io::Result<()> {
     let user = geteuid().as_raw();
     let group = getegid().as_raw();
-    // After a change of user, the files below belong to root.
+    // After a change of user, the /proc files below belong to root until the process is made
+    // dumpable.
     set_dumpable_behavior(DumpableBehavior::Dumpable)?;
     unshare(CloneFlags::CLONE_NEWUSER)?;
     fs::write("/proc/self/setgroups", "deny")?;
@@ -47,8 +49,9 @@ pub fn enter_user_namespace() -> io::Result<()> {
     fs::write("/proc/self/uid_map", format!("{user} {user} 1"))
 }
 
-/// Returns a detached mount of `path` in which the files of its owner appear to belong to the user and group `id`. Files
-/// that this user creates there belong to the real owner. See "ID-mapped mounts" in mount_setattr(2).
+/// Returns a detached mount of `path` in which the files of its owner appear to belong to the user
+/// and group `id`. Files that this user creates there belong to the real owner. See "ID-mapped
+/// mounts" in mount_setattr(2).
 ///
 /// # Errors
 /// The process is not root, or the file system does not support this, as overlayfs and NFS do not.
@@ -65,7 +68,8 @@ pub fn mount_owned_by(path: &Path, id: u32) -> io::Result<OwnedFd> {
         propagation: 0,
         userns_fd: users.as_raw_fd().cast_unsigned().into(),
     };
-    // SAFETY: Both pointers are valid for the duration of the call, which only reads them, and the size is the structure's.
+    // SAFETY: Both pointers are valid for the duration of the call, which only reads them, and the
+    // size is the structure's.
     let result = unsafe {
         libc::syscall(
             libc::SYS_mount_setattr,
@@ -82,12 +86,12 @@ pub fn mount_owned_by(path: &Path, id: u32) -> io::Result<OwnedFd> {
     Ok(mount)
 }
 
-/// Returns a new user namespace in which `user` and `group` stand for the id `outside`.
+/// Returns a new user namespace in which `user` and `group` map to the ID `outside`.
 fn namespace_mapping(user: u32, group: u32, outside: u32) -> io::Result<fs::File> {
     // Only a process can create a namespace, so a child does that and waits to be killed.
     let flags = libc::c_long::from(libc::CLONE_NEWUSER | libc::SIGCHLD);
-    // SAFETY: Without a stack of its own, the child gets a copy of this process, as after fork(2). It only calls `pause`,
-    // which is allowed there even if this process has other threads.
+    // SAFETY: Without a stack of its own, the child gets a copy of this process, as after fork(2).
+    // It only calls `pause`, which is allowed there even if this process has other threads.
     let pid = unsafe { libc::syscall(libc::SYS_clone, flags, 0_usize, 0_usize, 0_usize, 0_usize) };
     if pid < 0 {
         return Err(io::Error::last_os_error());
@@ -122,7 +126,8 @@ pub fn loopback_up() -> io::Result<()> {
     const LOOPBACK: u32 = 1;
     let up = libc::IFF_UP.to_ne_bytes();
     let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK) as u16;
-    // nlmsghdr: length, type, flags, sequence and port. ifinfomsg: family and type, index, flags, their mask.
+    // nlmsghdr: length, type, flags, sequence and port. ifinfomsg: family and type, index, flags,
+    // their mask.
     let header = [
         &32_u32.to_ne_bytes()[..],
         &libc::RTM_SETLINK.to_ne_bytes(),
@@ -132,7 +137,7 @@ pub fn loopback_up() -> io::Result<()> {
     let link = [[0; 4], LOOPBACK.to_ne_bytes(), up, up];
     let mut socket = Socket::new(Domain::from(libc::AF_NETLINK), Type::DGRAM, None)?;
     socket.write_all(&[header.concat(), link.concat()].concat())?;
-    // A header, then a negative error number or 0.
+    // The reply is a header, followed by a negative error number or 0.
     let mut answer = [0; 20];
     socket.read_exact(&mut answer)?;
     let [.., a, b, c, d] = answer;

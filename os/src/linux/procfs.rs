@@ -5,12 +5,12 @@ use std::path::Path;
 
 use rustix::process::Pid;
 
-/// Returns the children of a thread, given by its directory, oldest first.
+/// Returns the children of the thread whose `/proc` directory is `thread`, oldest first.
 pub fn children(thread: &Path) -> Vec<Pid> {
     pids(&fs::read(thread.join("children")).unwrap_or_default()).collect()
 }
 
-/// Returns the children of this thread. The main thread of a subreaper also has the orphans.
+/// Returns this thread's children. For a subreaper's main thread, they include adopted orphans.
 pub fn own_children() -> Vec<Pid> {
     children("/proc/thread-self".as_ref())
 }

@@ -1,4 +1,5 @@
-//! Removes directories that tests wrote to. Each is opened from the one above it, never through a link.
+//! Removes directories that tests wrote to. Each directory is opened relative to its parent, never
+//! through a symlink.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -7,7 +8,7 @@ use std::path::Path;
 use rustix::fs::{self, AtFlags, CWD, Dir, Mode, OFlags, RawMode};
 use rustix::io::Errno;
 
-/// The permission bits of a directory that is usable again.
+/// The permission bits that are restored to make a directory usable again.
 pub const DIRECTORY_MODE: RawMode = 0o755;
 
 /// The flags that open a directory, but not a link to one.
@@ -16,10 +17,11 @@ pub const OPEN_DIRECTORY: OFlags = OFlags::RDONLY
     .union(OFlags::NOFOLLOW)
     .union(OFlags::CLOEXEC);
 
-/// Removes a directory that tests wrote to, however deep it is and whatever permissions they took away.
+/// Removes a directory that tests wrote to, regardless of its depth or any permissions that they
+/// removed.
 ///
 /// # Errors
-/// An error of the system. A missing directory is none.
+/// An I/O error. A missing directory is not an error.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
     let directory = match open_directory(CWD, path.as_os_str().as_encoded_bytes()) {
         Err(Errno::NOENT) => return Ok(()),
@@ -30,7 +32,7 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     std::fs::remove_dir(path)
 }
 
-/// Opens a directory in `parent`. If its owner may not read it, it first gets its permission bits back.
+/// Opens a directory in `parent`, first restoring its permission bits if its owner cannot read it.
 pub fn open_directory(parent: impl AsFd, name: &[u8]) -> Result<OwnedFd, Errno> {
     match fs::openat(&parent, name, OPEN_DIRECTORY, Mode::empty()) {
         Err(Errno::ACCESS) => {
@@ -45,7 +47,7 @@ pub fn open_directory(parent: impl AsFd, name: &[u8]) -> Result<OwnedFd, Errno> 
     }
 }
 
-/// Gives a directory the permission bits [`DIRECTORY_MODE`], unless it has them.
+/// Sets a directory's permission bits to [`DIRECTORY_MODE`], unless they already match.
 pub fn set_directory_mode(directory: impl AsFd) -> Result<(), Errno> {
     if fs::fstat(&directory)?.st_mode & 0o7777 == DIRECTORY_MODE {
         return Ok(());
@@ -67,8 +69,9 @@ pub fn names(directory: impl AsFd) -> Result<Vec<Vec<u8>>, Errno> {
     Ok(names)
 }
 
-/// The directory for files and directories that will be removed. Directories are emptied one level at a time, and their
-/// subdirectories are moved here. So descriptors and stack do not grow with the depth of a directory.
+/// A staging directory for entries that are being removed. Directories are emptied one level at a
+/// time and their subdirectories moved here, so that descriptor and stack use do not grow with
+/// depth.
 #[derive(Debug)]
 pub struct Trash {
     directory: OwnedFd,
@@ -76,7 +79,7 @@ pub struct Trash {
 }
 
 impl Trash {
-    /// Uses this directory, which must be on the file system of what it takes.
+    /// Uses this directory, which must be on the same file system as the entries to remove.
     pub fn new(directory: OwnedFd) -> Self {
         Self { directory, next: 0 }
     }
@@ -84,7 +87,7 @@ impl Trash {
     /// Removes an entry of any kind from a directory.
     pub fn take(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
         match fs::unlinkat(from, name, AtFlags::empty()) {
-            // The errors for a directory on Linux and by POSIX.
+            // The errors that Linux and POSIX, respectively, return for a directory.
             Err(Errno::ISDIR | Errno::PERM) => self.take_directory(from, name),
             Err(Errno::NOENT) => Ok(()),
             removed => removed,
@@ -100,7 +103,8 @@ impl Trash {
             }
             for name in names {
                 match self.remove(&name) {
-                    // A process that is still ending has removed something. The next round goes on.
+                    // A process that is still exiting removed something. Continue in the next
+                    // round.
                     Err(Errno::NOENT) => {}
                     removed => removed?,
                 }
@@ -108,7 +112,7 @@ impl Trash {
         }
     }
 
-    /// Removes an entry of the trash. The directories in it become entries themselves.
+    /// Removes one entry from the trash. Its subdirectories become new entries.
     fn remove(&mut self, name: &[u8]) -> Result<(), Errno> {
         match fs::unlinkat(&self.directory, name, AtFlags::empty()) {
             Err(Errno::ISDIR | Errno::PERM) => {}
@@ -129,7 +133,7 @@ impl Trash {
             let number = self.next.to_string();
             self.next += 1;
             match fs::renameat(from, name, &self.directory, number) {
-                // An earlier process left something with this name.
+                // An earlier process left an entry with this name, so try the next number.
                 Err(Errno::EXIST | Errno::NOTEMPTY | Errno::NOTDIR) => {}
                 moved => return moved,
             }
@@ -145,7 +149,8 @@ mod tests {
     fn a_deep_tree_without_permissions_is_removed() {
         let top = tempfile::tempdir().unwrap();
         let mut directory = fs::open(top.path(), OPEN_DIRECTORY, Mode::empty()).unwrap();
-        // These are more levels than a path can name, and than a process may have descriptors by default.
+        // These are more levels than a path can name, and than a process may have descriptors by
+        // default.
         for _ in 0..3000 {
             fs::mkdirat(&directory, c"d", Mode::RWXU).unwrap();
             let inner = open_directory(&directory, b"d").unwrap();

@@ -1,6 +1,7 @@
-//! Facts about this machine, and the limits that it sets this process.
+//! Information about this machine, and this process's resource limits.
 //!
-//! Only Linux has `/proc`. On other systems, the functions that read it answer that they do not know.
+//! Only Linux has `/proc`. On other systems, the functions that read it return an empty value or an
+//! error.
 
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
@@ -11,29 +12,28 @@ use std::{fs, io};
 
 pub use self::system::*;
 
-/// Returns the kernel's description of the processors; empty if there is none.
+/// Returns the contents of `/proc/cpuinfo`, or an empty string if it cannot be read.
 pub fn cpuinfo() -> String {
     fs::read_to_string("/proc/cpuinfo").unwrap_or_default()
 }
 
-/// The kernel's file about memory.
+/// The kernel's memory statistics.
 const MEMINFO: &str = "/proc/meminfo";
 
-/// Returns the memory in use in percent: all memory that is not available (psutil's `virtual_memory().percent`).
+/// Returns the memory in use in percent: all memory that is not available (psutil's
+/// `virtual_memory().percent`).
 ///
 /// # Errors
-/// The system does not tell.
+/// The information is unavailable.
 pub fn memory_in_use() -> io::Result<f64> {
     if !cfg!(target_os = "linux") {
-        return Err(io::Error::other(
-            "only Linux tells how much memory is in use",
-        ));
+        return Err(io::Error::other("memory use can only be measured on Linux"));
     }
     let text = fs::read_to_string(MEMINFO)
         .map_err(|error| io::Error::new(error.kind(), format!("cannot read {MEMINFO}: {error}")))?;
     percent_in_use(&text).ok_or_else(|| {
         io::Error::other(format!(
-            "{MEMINFO} does not say how much memory is available"
+            "{MEMINFO} does not report how much memory is available"
         ))
     })
 }
@@ -50,7 +50,7 @@ fn percent_in_use(text: &str) -> Option<f64> {
     (total > 0.0).then(|| (total - available) / total * 100.0)
 }
 
-/// Returns how many processes the kernel has killed for lack of memory, including those at the memory limit of a cgroup.
+/// Returns how many processes the OOM killer has killed, including at a cgroup's memory limit.
 pub fn oom_kills() -> Option<u64> {
     let statistics = std::fs::read_to_string("/proc/vmstat").ok()?;
     statistics
@@ -58,8 +58,8 @@ pub fn oom_kills() -> Option<u64> {
         .find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok())
 }
 
-/// Returns a path to the program of this process: to this very version, even if its file has been
-/// replaced or removed. Without `/proc`, that cannot be promised.
+/// Returns a path to this process's executable that refers to the running version, even if the file
+/// has been replaced or removed. Without `/proc`, that is not guaranteed.
 pub fn own_program() -> PathBuf {
     let link = Path::new("/proc/self/exe");
     if link.symlink_metadata().is_ok() {
@@ -68,11 +68,11 @@ pub fn own_program() -> PathBuf {
     program_path().unwrap_or_else(|_| link.to_owned())
 }
 
-/// Returns the absolute path of the program of this process. Without `/proc`, as in a chroot, it is found by the name
-/// under which the process was started.
+/// Returns the absolute path of this process's executable. Without `/proc`, as in a chroot, it is
+/// looked up from `argv[0]`.
 ///
 /// # Errors
-/// Neither tells.
+/// Neither method finds it.
 pub fn program_path() -> io::Result<PathBuf> {
     std::env::current_exe().or_else(|error| {
         let name = std::env::args_os().next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The name of a machine with Linux or macOS, and the limits of this process there.
+//! The host name and resource limits on Linux and macOS.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -15,12 +15,13 @@ pub fn max_stack_size() -> Option<u64> {
     getrlimit(Resource::Stack).current
 }
 
-/// Returns how many bytes a file may have (`ulimit -f`). A process that writes more is killed.
+/// Returns the maximum file size in bytes (`ulimit -f`). A process that writes more is killed.
 pub fn max_file_size() -> u64 {
     getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX)
 }
 
-/// Raises the soft limit of open files towards `needed`, and returns how many of these it allows.
+/// Tries to raise the soft limit on open files to `needed`. Returns the resulting limit, capped at
+/// `needed`.
 pub fn allow_open_files(needed: u64) -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let Some(current) = limit.current.filter(|current| *current < needed) else {

@@ -1,4 +1,4 @@
-//! The name of a machine with Windows, and the limits of this process there.
+//! The host name and resource limits on Windows.
 
 use windows_sys::Win32::System::Threading::GetCurrentThreadStackLimits;
 
@@ -16,7 +16,7 @@ pub fn max_stack_size() -> Option<u64> {
     Some((high - low) as u64)
 }
 
-/// Returns how many bytes a file may have: there is no limit.
+/// Returns the maximum file size in bytes, which is unlimited on Windows.
 pub fn max_file_size() -> u64 {
     u64::MAX
 }

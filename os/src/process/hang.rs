@@ -1,20 +1,21 @@
-//! A look at the processes of a command that has exceeded its time limit, before they are ended.
+//! Inspects the processes of a command that timed out, before they are killed.
 
 use std::fmt::Debug;
 
-/// Looks at commands that hang. The time that this takes is not part of their duration. Windows asks none.
+/// Inspects hung commands. The time spent inspecting is excluded from their duration. Never called
+/// on Windows.
 pub trait HangInspector: Debug {
-    /// Is called once at the time limit, on the worker's thread. The command is ended afterwards.
+    /// Called once at the timeout, on the worker's thread. The command is terminated afterwards.
     fn inspect(&self, hang: &Hang);
 }
 
-/// A command that has exceeded its time limit and still runs.
+/// A command that has timed out and is still running.
 pub struct Hang(#[cfg_attr(windows, expect(dead_code))] pub(super) u32);
 
-/// A process of a command that hangs.
+/// One process of a hung command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HungProcess {
-    /// The number of the process.
+    /// The process ID.
     pub pid: u32,
     /// The number of its ancestors among the command's processes.
     pub depth: usize,
@@ -24,24 +25,24 @@ pub struct HungProcess {
     pub threads: Vec<HungThread>,
 }
 
-/// A thread of a process that hangs.
+/// One thread of a hung process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HungThread {
-    /// The number of the thread.
+    /// The thread ID.
     pub id: u32,
-    /// The name that the thread has given itself, or else inherited.
+    /// The thread's name, which it set or inherited.
     pub name: String,
-    /// What the thread does, in the system's words: `running`, `sleeping in futex_wait`.
+    /// The thread's state as reported by the OS, such as `running` or `sleeping in futex_wait`.
     pub state: String,
 }
 
 #[cfg(unix)]
 impl Hang {
-    /// The most processes that are described, so that a fork bomb takes no time.
+    /// The maximum number of processes described, so that a fork bomb cannot make inspection slow.
     pub(super) const MAX_PROCESSES: usize = 64;
 
-    /// Returns the command's processes, each before its children, and stops them where they are.
-    /// Otherwise the test would go on beyond its time limit while a debugger starts.
+    /// Returns the command's processes, parents first, and suspends them. Otherwise the test would
+    /// keep running past its timeout while a debugger starts.
     pub fn freeze(&self) -> Vec<HungProcess> {
         use rustix::process::{Pid, Signal};
         let Some(leader) = Pid::from_raw(self.0.cast_signed()) else {

@@ -1,4 +1,5 @@
-//! How a process is started: its command, its standard streams, and why it may fail to start.
+//! Describes how to start a process: its command, its standard streams, and the ways in which
+//! starting can fail.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -18,25 +19,26 @@ use crate::{ReadRoot, THREAD_LIMIT, is_shortage};
 /// A command to start.
 #[derive(Clone, Copy, Debug)]
 pub struct Launch<'a> {
-    /// Program and arguments. A program without `/` is looked up in the environment's PATH. A relative path with `/` is
-    /// below the root.
+    /// The program and its arguments. A program without `/` is looked up in the environment's PATH.
+    /// A relative path with `/` is resolved against the root.
     pub argv: &'a [OsString],
-    /// Variables on top of the run's environment.
+    /// Variables to add to the run's environment.
     pub env: &'a BTreeMap<String, String>,
-    /// Variables of the run's environment to leave out.
+    /// Variables to remove from the run's environment.
     pub unset: &'a [String],
     /// The value of the marker variable.
     pub marker: &'a str,
-    /// How to find the processes that the command leaves behind, and the lease in its marker. Without it,
+    /// The tracker for the command's leftover processes, and the lease in its marker. Without it,
     /// [`Output::left_behind`](flotilla_messages::Output::left_behind) stays empty.
     pub orphans: Option<(&'a Orphans, LeaseId)>,
     /// What its standard streams are connected to.
     pub wiring: Wiring<'a>,
-    /// The file of the tree that is its standard input, unless it has a terminal; `None` for no input.
+    /// The file in the tree to use as standard input, unless the command runs in a terminal; `None`
+    /// for no input.
     pub input: Option<&'a Path>,
     /// The command's working directory; `None` for the root.
     pub dir: Option<&'a Path>,
-    /// Looks at the command if it exceeds its time limit.
+    /// Inspects the command if it times out.
     pub inspector: Option<&'a dyn HangInspector>,
 }
 
@@ -69,9 +71,9 @@ pub enum Wiring<'a> {
     Pipes,
     /// One pipe for both outputs, which is read as standard output.
     OnePipe,
-    /// Two files without names. They are created at this path, which nothing else may use.
+    /// Two anonymous files. They are created at this path, which nothing else may use.
     Files(&'a Path),
-    /// A pseudo-terminal with this input. The command gets no process group: it must
+    /// A pseudo-terminal with this input. No process group is created for the command: it must
     /// [start a session](crate::process::preparation::PrepareStep::Terminal) itself.
     Terminal(&'a [u8]),
 }
@@ -90,27 +92,27 @@ pub enum ProcessError {
     Spawn {
         /// The program.
         program: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
-        /// The probable reason; empty, or begins with a space.
+        /// The probable cause. Either empty, or begins with a space.
         hint: &'static str,
     },
-    /// The [preparation](crate::process::preparation) of the process failed; the reason.
+    /// [Preparing](crate::process::preparation) the process failed, for this reason.
     #[error("{0}")]
     Prepare(String),
-    /// The process was started but could not be followed to its end. It has been killed.
+    /// The process started, but could not be monitored until it exited. It has been killed.
     #[error("cannot watch process {}: {source}", program.display())]
     Follow {
         /// The program.
         program: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
 impl ProcessError {
-    /// Adds the probable reason to an error, as far as it can be found out. `dir` is the
-    /// working directory of the program.
+    /// Adds the probable cause to a spawn error, if it can be determined. `dir` is the program's
+    /// working directory.
     pub(super) fn from_spawn(program: &Path, dir: &Path, source: io::Error) -> Self {
         let exists = program.exists();
         let hint = match source.kind() {
@@ -136,13 +138,15 @@ impl ProcessError {
         }
     }
 
-    /// Whether the system is short of a resource, such as processes. That says nothing about the command.
+    /// Whether the system ran out of a resource, such as processes, in which case the command
+    /// itself may be fine.
     pub fn is_shortage(&self) -> bool {
         matches!(self, Self::Spawn { source, .. } | Self::Follow { source, .. } if is_shortage(source))
     }
 
-    /// Whether another machine may be able to start a test of the tree at `root` that this one cannot. That is assumed unless
-    /// the cause is something that the client has sent.
+    /// Whether the failure may be specific to this machine, so that another one could start the
+    /// test. That is assumed unless the cause is something that the client sent, such as a file in
+    /// the tree at `root`.
     pub fn is_machines_fault(&self, root: &Path) -> bool {
         match self {
             Self::Spawn {
@@ -173,10 +177,10 @@ pub struct Launcher {
 }
 
 impl Launcher {
-    /// Creates a launcher. Commands run in `root`, which must be absolute, with all of `env` and nothing else of this
-    /// process's environment.
+    /// Creates a launcher. Commands run in `root`, which must be absolute, with exactly `env` as
+    /// their base environment.
     pub fn new(root: ReadRoot, mut env: Vec<(OsString, OsString)>) -> Self {
-        // A runner that is itself a test has a marker, which must not be passed on.
+        // A runner that is itself running as a test has a marker, which must not be inherited.
         env.retain(|(name, _)| name != marker::VARIABLE);
         let path = env
             .iter()
@@ -191,8 +195,8 @@ impl Launcher {
         }
     }
 
-    /// Makes the root the working directory of this process, which must not change it again. Commands then start faster,
-    /// and inherit no ignored signal.
+    /// Makes the root the working directory of this process, which must not change it again.
+    /// Commands then start faster, and inherit no ignored signal.
     ///
     /// # Errors
     /// The root cannot be entered.
@@ -209,7 +213,8 @@ impl Launcher {
         &self.root
     }
 
-    /// Returns the umask that commands inherit, if the system shows it: umask(2) would change it for all threads.
+    /// Returns the umask that commands inherit, if /proc exposes it. Querying with umask(2) would
+    /// change it for all threads.
     pub fn umask(&self) -> Option<u32> {
         *self.umask.get_or_init(|| {
             let status = std::fs::read_to_string("/proc/self/status").ok()?;
@@ -260,7 +265,8 @@ impl Launcher {
         Ok(Some(file))
     }
 
-    /// Returns the absolute path of a program: with a bare name, std would have to fork.
+    /// Returns the absolute path of a program. Given a bare name, std would use a slow fork instead
+    /// of `posix_spawn`.
     fn program(&self, word: &OsStr) -> Result<PathBuf, ProcessError> {
         let path = Path::new(word);
         if path.is_absolute() {
@@ -276,7 +282,7 @@ impl Launcher {
         found.ok_or_else(|| ProcessError::NotInPath(word.to_string_lossy().into_owned()))
     }
 
-    /// Returns the error of a program that has not started, with its probable reason.
+    /// Returns the error for a program that failed to start, with its probable cause.
     pub fn explain(&self, program: &Path, source: io::Error) -> ProcessError {
         ProcessError::from_spawn(program, &self.root, source)
     }

@@ -1,7 +1,7 @@
 //! Recognises the processes of a run by a variable in their environment.
 //!
-//! Every test process gets `FLOTILLA_RUN=<run>.<lease>`, and its descendants inherit it. Limit: a process that clears
-//! its environment is not recognised.
+//! Every test process is started with `FLOTILLA_RUN=<run>.<lease>`, and its descendants inherit it.
+//! Limitation: a process that clears its environment is not recognised.
 
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
@@ -13,18 +13,19 @@ use flotilla_messages::LeaseId;
 /// The name of the variable.
 pub const VARIABLE: &str = "FLOTILLA_RUN";
 
-/// A run's identity: random, so that two runs on one machine never mistake each other's processes for their own.
+/// A run's ID. It is random, so that two runs on one machine never mistake each other's processes
+/// for their own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunId(String);
 
 impl RunId {
-    /// Creates a new identity: 128 random bits from the standard library's hash keys, which it takes from the system.
+    /// Creates a new ID from 128 random bits, using the standard library's OS-seeded hash keys.
     pub fn random() -> Self {
         let word = || RandomState::new().build_hasher().finish();
         Self(format!("{:016x}{:016x}", word(), word()))
     }
 
-    /// Parses an identity given on a command line; `None` if the text is not one.
+    /// Parses an ID from a command-line argument. Returns `None` if it is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         let valid = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         valid.then(|| Self(text.to_owned()))
@@ -35,8 +36,8 @@ impl RunId {
         format!("{}.{}", self.0, lease.0)
     }
 
-    /// Returns the part of the variable's entry that all processes of this run share: everything before the lease's
-    /// number.
+    /// Returns the prefix of the environment entry that all of this run's processes share:
+    /// everything before the lease ID.
     pub fn needle(&self) -> Vec<u8> {
         format!("{VARIABLE}={}.", self.0).into_bytes()
     }
@@ -48,14 +49,16 @@ impl fmt::Display for RunId {
     }
 }
 
-/// The result of looking for one run in an environment block (`NAME=value` items, each ended by NUL).
+/// The result of looking for one run in an environment block (`NAME=value` items, each ended by
+/// NUL).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
     /// The process belongs to this lease of the run.
     Of(LeaseId),
     /// The process does not belong to the run.
     Foreign,
-    /// The block is empty: a zombie, a kernel thread, or a process in the middle of an exec. Nothing is known.
+    /// The block is empty: a zombie, a kernel thread, or a process in the middle of an exec.
+    /// Nothing is known.
     Unknown,
 }
 

@@ -1,12 +1,12 @@
-//! Processes and trees of processes: starts them, supervises them, and leaves none behind.
+//! Starts and supervises processes and process trees, and ensures that none is left behind.
 //!
-//! A [`Worker`] runs one command at a time, which a [`Launcher`] builds. Another thread can stop or
-//! pause it through its [`StopSwitch`]. [`Orphans`] ends what a test leaves behind while this
-//! process lives, and the [`reaper`] does so if this process is killed.
+//! A [`Worker`] runs one command at a time, built by a [`Launcher`]. Another thread can stop or
+//! pause it through its [`StopSwitch`]. [`Orphans`] kills a test's leftover processes while this
+//! process is alive, and the [`reaper`] does so if this process is killed.
 //!
-//! The verdict comes from the exit of the command's first process, the leader, and never from the end
-//! of its output, because a grandchild may hold the pipes. When the leader has ended, the rest of its
-//! tree is killed, and the pipes are emptied and closed.
+//! The verdict depends on the exit of the command's first process (the leader), never on EOF of its
+//! output, because a grandchild may hold the pipes open. Once the leader exits, the rest of its
+//! tree is killed, and the pipes are drained and closed.
 //!
 //! | | a tree is | if this process is killed | folders |
 //! |---|---|---|---|
@@ -14,7 +14,8 @@
 //! | macOS | a process group | a guard of each worker kills its group | `unix`, `portable` |
 //! | Windows | a Job Object | the system ends each job | `windows`, `portable` |
 //!
-//! The feature `portable` gives Linux the row of macOS, so that it can be tested there.
+//! The `portable` feature makes Linux use the macOS implementation, so that it can be tested on
+//! Linux.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 #[path = "linux/mod.rs"]
@@ -49,5 +50,5 @@ pub use system::{
 };
 pub use worker::{Ended, Limits};
 
-/// The only argument that makes the built-in shell a fork server; internal.
+/// The internal option that starts the built-in shell as a fork server. Must be the only argument.
 pub const FORK_SERVER: &str = "--fork-server";

@@ -1,4 +1,4 @@
-//! What a process prints: the part that is kept, and the latest part, which other threads can look at.
+//! Captures process output up to a cap, and exposes its most recent part to other threads.
 
 #[cfg(unix)]
 use std::borrow::Cow;
@@ -13,31 +13,32 @@ use rustix::io::{Errno, ioctl_fionbio, read};
 
 use crate::files::{free_space, read_at};
 
-/// How many bytes beyond the cap are read from a file at once.
-const MAX_BEHIND: u64 = 4 << 20;
+/// The maximum number of bytes beyond the cap that are read from a file in one go.
+const MAX_FILE_BACKLOG: u64 = 4 << 20;
 
 /// The result of reading from the pipe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg(unix)]
 pub(super) enum PipeRead {
-    /// Bytes; there may be more.
+    /// Data was read; more may be available.
     Some,
-    /// No bytes for now.
+    /// No data is available right now.
     Nothing,
     /// The end of the stream.
     End,
 }
 
-/// Takes all bytes of a stream that is longer than the cap, piece by piece, from the first one on. It is not called for
-/// other streams.
+/// A callback that receives all of a stream that exceeds the cap, chunk by chunk from the first
+/// byte. Never called for shorter streams.
 pub type LongReader<'a> = &'a mut dyn FnMut(&[u8]);
 
-/// What is kept of a stream: all of it up to the cap, otherwise its first and its last half of the cap.
+/// The captured part of a stream: everything if it fits the cap, otherwise half the cap from its
+/// start and half from its end.
 struct KeptOutput {
     bytes: Vec<u8>,
     total: u64,
     cap: usize,
-    /// Where the next byte goes once `bytes` is full: its second half is a ring.
+    /// Where the next byte goes once `bytes` is full. Its second half is a ring buffer.
     next: usize,
 }
 
@@ -58,14 +59,14 @@ impl KeptOutput {
             self.bytes.extend_from_slice(piece);
             return;
         }
-        // The reader of long output gets every byte, so it first catches up on what was kept.
+        // The long reader must see every byte, so first replay what was captured so far.
         if fits {
             long(&self.bytes);
         }
         long(piece);
 
-        // The buffer is filled up to the cap. After that its second half is a ring, which holds
-        // the latest bytes; of a longer piece only the end can stay there.
+        // Fill the buffer up to the cap. After that, its second half is a ring buffer of the latest
+        // bytes, so only the end of a longer chunk is retained.
         let (first, mut last) = piece.split_at(piece.len().min(self.cap - self.bytes.len()));
         self.bytes.extend_from_slice(first);
         let ring = self.cap / 2;
@@ -110,21 +111,23 @@ impl KeptOutput {
 
 /// What a stream is read from.
 pub(super) enum OutputSource {
-    /// A pipe, or our side of a terminal. Poll says when to read it. That of a resident process serves many tests.
+    /// A pipe, or our side of a terminal, read when poll reports data. A persistent process's pipe
+    /// is shared by many tests.
     #[cfg(unix)]
     Pipe(Arc<OwnedFd>),
-    /// A file that the process writes. It is read from time to time.
+    /// A file that the process writes to. It is read periodically.
     File(File),
-    /// Nothing, or nothing more. On Windows, the worker [adds](Stream::add) what its threads read from a pipe.
+    /// No source, or one that has reached EOF. On Windows, the worker [adds](Stream::add) what its
+    /// threads read from a pipe.
     Ended,
 }
 
-/// An output that is read without ever blocking.
+/// An output stream that is read without ever blocking.
 pub(super) struct Stream<'a> {
     source: OutputSource,
     kept: KeptOutput,
     long: LongReader<'a>,
-    /// Where others can look at the output, and the name of this stream there.
+    /// Where to publish live output, and which stream this is.
     live: Option<(&'a LiveOutput, PrintedTo)>,
     #[cfg(unix)]
     non_blocking: bool,
@@ -143,7 +146,7 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Lets others look at the output, if there is a place for that.
+    /// Also publishes this stream to `output`, if given.
     pub(super) fn live(self, output: Option<&'a LiveOutput>, to: PrintedTo) -> Self {
         Self {
             live: output.map(|output| (output, to)),
@@ -151,10 +154,11 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Reads what a file has gained. Does nothing for a pipe.
+    /// Reads newly appended data from a file. Does nothing for a pipe.
     ///
-    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MAX_BEHIND`] and the cap ahead, the
-    /// bytes in between are counted but not read, so that reading never delays the deadline for long.
+    /// Unlike a pipe, a file applies no backpressure. If the writer is ahead by more than
+    /// [`MAX_FILE_BACKLOG`] plus the cap, the bytes in between are counted but not read, so that
+    /// reading never delays the deadline for long.
     pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
         let OutputSource::File(file) = &self.source else {
             return;
@@ -169,13 +173,13 @@ impl<'a> Stream<'a> {
             self.kept.total = self
                 .kept
                 .total
-                .max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
+                .max(size.saturating_sub(cap.saturating_add(MAX_FILE_BACKLOG)));
             self.read_file_until(size, buffer);
         }
         if let OutputSource::File(file) = &self.source
             && self.kept.total > buffer.len() as u64
         {
-            // Otherwise a test that never stops printing would fill the disk.
+            // Deallocate what was read, or a test that never stops printing would fill the disk.
             free_space(file, self.kept.total);
         }
     }
@@ -189,7 +193,7 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Takes the next bytes of the output.
+    /// Appends the next bytes of output.
     pub(super) fn add(&mut self, bytes: &[u8]) {
         if let Some((output, to)) = self.live {
             output.add(to, bytes);
@@ -213,7 +217,7 @@ impl Stream<'_> {
         }
     }
 
-    /// Whether it must be read by [`Self::read_file`].
+    /// Whether this stream is a file, which must be read with [`Self::read_file`].
     pub(super) fn is_file(&self) -> bool {
         matches!(self.source, OutputSource::File(_))
     }
@@ -223,8 +227,8 @@ impl Stream<'_> {
         self.kept.latest()
     }
 
-    /// Reads once. Must be called only when poll reports the pipe as readable. Most processes print nothing, so that
-    /// their pipes are never made non-blocking.
+    /// Reads once. Must only be called when poll reports the pipe as readable. The pipe is made
+    /// non-blocking lazily, because most processes print nothing.
     pub(super) fn read(&mut self, buffer: &mut [u8]) -> PipeRead {
         let OutputSource::Pipe(pipe) = &self.source else {
             return PipeRead::End;
@@ -248,10 +252,10 @@ impl Stream<'_> {
     }
 }
 
-/// How much of a process's latest output can be looked at while it runs, in bytes.
-const KEPT: usize = 4 << 10;
+/// How many bytes of a running process's latest output are available to other threads.
+const LIVE_BYTES: usize = 4 << 10;
 
-/// The latest output of one worker's process, which other threads can look at.
+/// The latest output of one worker's process, readable from other threads.
 #[derive(Default)]
 pub struct LiveOutput {
     latest: Mutex<LatestOutput>,
@@ -261,12 +265,12 @@ pub struct LiveOutput {
 #[derive(Default)]
 struct LatestOutput {
     test: Option<CaseId>,
-    /// Both streams, in the order in which they were read. At most twice as long as `KEPT`.
+    /// Both streams, in the order in which they were read. At most twice as long as `LIVE_BYTES`.
     bytes: Vec<u8>,
 }
 
 impl LiveOutput {
-    /// Creates the output of a worker whose processes `viewer` shows.
+    /// Creates the live output for a worker, forwarding it to `viewer`.
     pub(super) fn viewed_by(viewer: Option<Arc<dyn OutputViewer>>) -> Self {
         Self {
             latest: Mutex::default(),
@@ -274,21 +278,21 @@ impl LiveOutput {
         }
     }
 
-    /// Begins the output of this test's process.
+    /// Resets the buffer for this test's process.
     pub fn begin(&self, test: CaseId) {
         let mut latest = self.latest();
         latest.test = Some(test);
         latest.bytes.clear();
     }
 
-    /// Tells the viewer that the process of this test is about to be started.
+    /// Notifies the viewer that this test's process is about to start.
     pub fn starts(&self, test: &TestName) {
         if let Some(viewer) = &self.viewer {
             viewer.starts(test);
         }
     }
 
-    /// Tells the viewer that the process has ended.
+    /// Notifies the viewer that the process has exited.
     pub fn ends(&self) {
         if let Some(viewer) = &self.viewer {
             viewer.ends();
@@ -303,18 +307,18 @@ impl LiveOutput {
         let mut latest = self.latest();
         latest
             .bytes
-            .extend_from_slice(&bytes[bytes.len().saturating_sub(KEPT)..]);
-        if latest.bytes.len() > 2 * KEPT {
-            let before = latest.bytes.len() - KEPT;
+            .extend_from_slice(&bytes[bytes.len().saturating_sub(LIVE_BYTES)..]);
+        if latest.bytes.len() > 2 * LIVE_BYTES {
+            let before = latest.bytes.len() - LIVE_BYTES;
             latest.bytes.drain(..before);
         }
     }
 
-    /// Returns the test and the last part of its output so far. The test may have ended meanwhile. `None` if there was
-    /// none yet.
-    pub fn look(&self) -> Option<(CaseId, Vec<u8>)> {
+    /// Returns the current test and the tail of its output, or `None` if no test has started. The
+    /// test may have finished since.
+    pub fn latest_tail(&self) -> Option<(CaseId, Vec<u8>)> {
         let latest = self.latest();
-        let from = latest.bytes.len().saturating_sub(KEPT);
+        let from = latest.bytes.len().saturating_sub(LIVE_BYTES);
         Some((latest.test?, latest.bytes[from..].to_vec()))
     }
 
@@ -364,7 +368,7 @@ mod tests {
         assert_eq!(long, b"abcdefgh");
     }
 
-    /// Regression: a test that printed fast, or made its file huge, escaped its time limit.
+    /// Regression: a test that printed fast, or made its file huge, escaped its timeout.
     #[test]
     fn a_file_that_is_far_ahead_is_not_read_whole() {
         let file = tempfile::tempfile().unwrap();
@@ -382,7 +386,7 @@ mod tests {
                 tail: 2
             }
         );
-        assert!(count < 2 * MAX_BEHIND, "{count}");
+        assert!(count < 2 * MAX_FILE_BACKLOG, "{count}");
     }
 
     proptest! {
@@ -408,17 +412,20 @@ mod tests {
     #[test]
     fn the_end_of_the_output_can_be_looked_at() {
         let output = LiveOutput::default();
-        assert_eq!(output.look(), None);
+        assert_eq!(output.latest_tail(), None);
         output.begin(CaseId(1));
         output.add(PrintedTo::Stdout, b"one ");
         output.add(PrintedTo::Stderr, b"two");
-        assert_eq!(output.look(), Some((CaseId(1), b"one two".to_vec())));
+        assert_eq!(output.latest_tail(), Some((CaseId(1), b"one two".to_vec())));
         let many: Vec<u8> = (0..100_000_u32).map(|n| n as u8).collect();
         for piece in many.chunks(999) {
             output.add(PrintedTo::Stdout, piece);
         }
-        assert_eq!(output.look().unwrap().1, many[many.len() - KEPT..]);
+        assert_eq!(
+            output.latest_tail().unwrap().1,
+            many[many.len() - LIVE_BYTES..]
+        );
         output.begin(CaseId(2));
-        assert_eq!(output.look(), Some((CaseId(2), Vec::new())));
+        assert_eq!(output.latest_tail(), Some((CaseId(2), Vec::new())));
     }
 }

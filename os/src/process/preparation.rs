@@ -1,7 +1,9 @@
-//! What a process must do to itself before it becomes a test: set limits, enter a namespace, take its terminal.
+//! Setup that a process must perform on itself before it executes a test: setting limits, entering
+//! a namespace, or acquiring a terminal.
 //!
-//! `posix_spawn` can do none of that. So such a test starts as this program, which prepares itself and then executes the
-//! test's command. Tests that need nothing start directly.
+//! `posix_spawn` can do none of that, so such a test is started through this program, which
+//! prepares itself and then executes the test's command. Tests that need no preparation are started
+//! directly.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
@@ -16,27 +18,28 @@ use super::system::preparation::{execute, take_step};
 pub const OPTION: &str = "--prepare-test";
 /// The exit code if the test's command was not executed.
 const FAILED: u8 = 125;
-/// The text before the reason for that.
+/// The prefix of the message that explains why the command was not executed.
 const REPORT: &str = "flotilla: cannot prepare the test: ";
 
 /// Why a process cannot be prepared.
 #[derive(Debug, thiserror::Error)]
 pub enum PrepareError {
-    /// A system call of a step has failed.
+    /// A step's system call failed.
     #[error("cannot {what}: {source}")]
     Step {
         /// What the step does; reads well after "cannot".
         what: &'static str,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// There is no network namespace, or the process that should try it does not start.
+    /// A network namespace cannot be created, or the process that checks for support failed to
+    /// start.
     #[error(transparent)]
     System(#[from] io::Error),
     /// The command line names a step that does not exist.
     #[error("unknown step")]
     UnknownStep,
-    /// The process that has tried a step says why it failed.
+    /// The error message from the process that attempted a step.
     #[error("{0}")]
     Reported(String),
 }
@@ -46,13 +49,14 @@ pub enum PrepareError {
 pub enum PrepareStep {
     /// Enters a new network namespace that has only a loopback interface.
     OwnNetwork,
-    /// Makes standard input the controlling terminal of a new session. The process must not lead a group.
+    /// Makes standard input the controlling terminal of a new session. The process must not lead a
+    /// group.
     Terminal,
-    /// For a command that serves the run: starts a session without a terminal, and gets SIGTERM when the thread that
-    /// started it ends.
+    /// For a helper command of the run: starts a session without a terminal, and receives SIGTERM
+    /// when the thread that spawned it exits.
     Attendant,
-    /// For a test whose supervisor may be killed: gets SIGKILL when the thread that started it ends,
-    /// and ignores none of the signals that a service or `nohup` may have left ignored.
+    /// For a test whose supervisor may be killed: receives SIGKILL when the thread that spawned it
+    /// exits, and resets the signals that a service or `nohup` may have left ignored.
     Supervised,
     /// Forbids core files.
     NoCore,
@@ -92,8 +96,8 @@ impl PrepareStep {
     }
 }
 
-/// Returns the command that takes these steps and then executes `argv`. `program` is this program. Windows has
-/// no umask, core files or such limits, and starts `argv` itself.
+/// Returns a command that performs these steps and then executes `argv`. `program` is this program.
+/// Windows has no umask, core files or such limits, so there `argv` is returned unchanged.
 pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> Vec<OsString> {
     if cfg!(windows) {
         return argv;
@@ -107,7 +111,7 @@ pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> V
         .collect()
 }
 
-/// Returns why a [`command`] did not get as far as the test, if it did not.
+/// Returns the reason if a [`command`] failed before executing the test.
 pub fn failure(output: &Output) -> Option<String> {
     let reason = |text: &str| Some(text.split_once(REPORT)?.1.trim_end().to_owned());
     if output.exit != Exit::Code(FAILED.into()) {
@@ -116,10 +120,11 @@ pub fn failure(output: &Output) -> Option<String> {
     reason(&output.stderr.text()).or_else(|| reason(&output.stdout.text()))
 }
 
-/// Finds out whether `program`, which is this program, can give tests a network namespace.
+/// Checks whether tests can be given a private network namespace. `program` is the path of this
+/// executable.
 ///
 /// # Errors
-/// Why it cannot.
+/// Fails with the reason if they cannot.
 pub fn check_isolation(program: &OsStr) -> Result<(), PrepareError> {
     let mut check = Command::new(program);
     check.args([OPTION, &PrepareStep::OwnNetwork.word()]);
@@ -127,14 +132,15 @@ pub fn check_isolation(program: &OsStr) -> Result<(), PrepareError> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     Err(PrepareError::Reported(
-        said.trim().trim_start_matches(REPORT).to_owned(),
+        stderr.trim().trim_start_matches(REPORT).to_owned(),
     ))
 }
 
-/// Prepares this process and executes the test, for the binary's hidden subcommand; `words` follow [`OPTION`]. Without a
-/// command, it only takes the steps. The process must have one thread.
+/// Prepares this process and executes the test, for the binary's hidden subcommand. `words` are the
+/// arguments after [`OPTION`]. Without a command, it only performs the steps. The process must be
+/// single-threaded.
 pub fn main(words: &[OsString]) -> ExitCode {
     let mut parts = words.splitn(2, |word| word == "--");
     let take = |word: &OsString| {

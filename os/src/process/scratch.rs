@@ -1,5 +1,5 @@
-//! The directory in which a run on this machine keeps generated files of tests. It is in the system's
-//! temporary directory and is removed at the end of the run.
+//! The directory in which a local run keeps the files generated for its tests. It is inside the
+//! system's temporary directory, and is removed at the end of the run.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -8,16 +8,18 @@ use crate::files::{dir_builder, is_own};
 use crate::process::backend::remove_tree;
 use crate::process::marker::RunId;
 
-/// Returns a run's directory. The reaper of the run finds it by the same name. `parent` replaces the system's directory.
+/// Returns the path of a run's directory. The run's reaper derives the same path. `parent`
+/// overrides the system's temporary directory.
 pub fn path(run: &RunId, parent: Option<&Path>) -> PathBuf {
-    // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
+    // Keep it short: Node's tests create sockets below it, and socket paths are limited to 107
+    // bytes.
     parent
         .map_or_else(std::env::temp_dir, Path::to_owned)
         .join(format!("flo-{:.8}", run.to_string()))
 }
 
-/// Returns the system's temporary directory, or `/tmp` in the place of the one that macOS gives each user. That has so long
-/// a path that sockets cannot be made below it.
+/// Returns the system's temporary directory, or `/tmp` instead of macOS's per-user one, whose path
+/// is too long for sockets to be created below it.
 pub fn short_temp_dir() -> PathBuf {
     let dir = std::env::temp_dir();
     if dir.starts_with("/var/folders") {
@@ -30,8 +32,8 @@ pub fn short_temp_dir() -> PathBuf {
 /// Creates a directory that only this user can enter, unless it exists.
 ///
 /// # Errors
-/// The directory cannot be created, or something exists there that is not a directory of this user: anybody may write to the
-/// system's temporary directory.
+/// The directory cannot be created, or the path exists and is not a directory owned by this user.
+/// This is checked because anybody may write to the system's temporary directory.
 pub fn make(dir: &Path) -> io::Result<()> {
     match dir_builder(0o700).create(dir) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
@@ -49,12 +51,12 @@ pub fn make(dir: &Path) -> io::Result<()> {
     }
 }
 
-/// Removes a run's directory with everything in it, however deep that is and whatever permissions
-/// tests have taken away. What remains is reported as a warning.
+/// Recursively removes a run's directory, regardless of its depth or any permissions that tests
+/// removed. A failure is logged as a warning.
 pub fn remove(dir: &Path) {
     let removed = match fs::symlink_metadata(dir) {
         Ok(found) if found.is_dir() => remove_tree(dir),
-        // A test has put something else in its place.
+        // A test replaced the directory with something else.
         Ok(_) => fs::remove_file(dir),
         Err(error) => Err(error),
     };

@@ -1,7 +1,8 @@
-//! Keeps the serial tests of all runs on a machine apart, with or without a daemon.
+//! Ensures that only one serial test runs at a time across all runs on a machine, with or without a
+//! daemon.
 //!
-//! On Linux, the lock holds for all runs in one network namespace. Elsewhere it is a file, and holds for the runs that
-//! share a temporary directory.
+//! On Linux, the lock covers all runs in one network namespace. Elsewhere it is a file, and covers
+//! the runs that share a temporary directory.
 
 use std::time::{Duration, Instant};
 
@@ -10,24 +11,25 @@ use super::backend::{NamedLock, lock_hint, try_lock};
 
 /// The lock that is held while a serial test runs.
 const RUNNING: &str = "serial-test";
-/// The lock that is held by whichever run is next. Without it, a run would take the lock again before another one looks.
+/// The lock held by the run that is next in line. Without it, one run could keep reacquiring
+/// [`RUNNING`] before another run polls for it.
 const NEXT: &str = "serial-test-next";
-/// The time between two attempts.
+/// The retry interval.
 const RETRY: Duration = Duration::from_millis(10);
-/// How long a test waits before the user is told.
-const SILENT: Duration = Duration::from_secs(15);
+/// How long a test waits before a warning is printed.
+const WARN_AFTER: Duration = Duration::from_secs(15);
 
 /// The right to run a serial test. Dropping it lets the next one run.
 pub struct SerialLock {
-    /// `None` where such locks cannot be used. A daemon still keeps the runs of its machine apart.
+    /// `None` where such locks are unavailable. A daemon still coordinates the runs on its machine.
     _lock: Option<NamedLock>,
 }
 
 impl SerialLock {
-    /// Waits for the lock. `None` if the test was stopped meanwhile.
+    /// Waits for the lock. Returns `None` if the test is stopped in the meantime.
     pub fn take(switch: &StopSwitch) -> Option<Self> {
         let begun = Instant::now();
-        let mut told = false;
+        let mut warned = false;
         let mut wait = |name| loop {
             match try_lock(name) {
                 Ok(None) => {}
@@ -37,7 +39,7 @@ impl SerialLock {
                     return Some(None);
                 }
             }
-            if begun.elapsed() > SILENT && !std::mem::replace(&mut told, true) {
+            if begun.elapsed() > WARN_AFTER && !std::mem::replace(&mut warned, true) {
                 log::warn!(
                     "waiting for a serial test of another run, which may be suspended; {}",
                     lock_hint(RUNNING)

@@ -1,7 +1,7 @@
 //! Stops or pauses the process of a worker from another thread.
 //!
-//! While a run is paused, the worker's process is stopped and its clock stands still, so that the
-//! pause does not count against the time limit.
+//! While a run is paused, the worker's process is suspended and its clock is frozen, so that the
+//! pause does not count towards the timeout.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -11,19 +11,20 @@ use flotilla_messages::{LeaseId, OutputViewer};
 use super::output::LiveOutput;
 use super::system::{PausedProcess, ProcessClock};
 
-/// How urgently a process should end.
+/// How urgently a process should be stopped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StopStage {
-    /// Not at all.
+    /// Keep running.
     #[default]
     Run,
     /// SIGTERM, and SIGKILL after a grace period.
     Terminate,
-    /// SIGKILL at once.
+    /// SIGKILL immediately.
     Kill,
 }
 
-/// One worker's stop switch. The worker polls its descriptor; any thread may raise it, or pause the worker's process.
+/// One worker's stop switch. The worker polls its descriptor; any thread may raise it, or pause the
+/// worker's process.
 pub struct StopSwitch {
     /// The clock that the worker measures deadlines by.
     pub(super) clock: ProcessClock,
@@ -36,9 +37,9 @@ pub struct StopSwitch {
 
 #[derive(Default)]
 struct SwitchState {
-    /// The lease that runs now.
+    /// The current lease.
     lease: Option<LeaseId>,
-    /// The stage for the lease that runs now.
+    /// The stage for the current lease.
     stage: StopStage,
     /// The stage for all later leases.
     lasting: StopStage,
@@ -50,7 +51,7 @@ impl StopSwitch {
     /// Creates a switch at [`StopStage::Run`].
     ///
     /// # Errors
-    /// No descriptors or processes are left.
+    /// Fails if file descriptors or processes are exhausted.
     pub fn new() -> io::Result<Self> {
         let (waiting, waking) = io::pipe()?;
         let clock = ProcessClock::new()?;
@@ -64,7 +65,7 @@ impl StopSwitch {
         })
     }
 
-    /// Lets this viewer show what the worker's processes print.
+    /// Forwards the output of the worker's processes to this viewer.
     #[must_use]
     pub fn viewed_by(self, viewer: Option<Arc<dyn OutputViewer>>) -> Self {
         Self {
@@ -73,7 +74,8 @@ impl StopSwitch {
         }
     }
 
-    /// Begins this lease and discards what an earlier lease left in the pipe. Returns the stage to start with.
+    /// Makes this the current lease, and discards any wake-ups left by an earlier one. Returns its
+    /// initial stage.
     pub fn begin(&self, lease: LeaseId) -> StopStage {
         let mut state = self.state();
         self.drain(&mut state);
@@ -87,7 +89,7 @@ impl StopSwitch {
         self.state().lease = None;
     }
 
-    /// Ends this lease if it runs here; returns whether it does.
+    /// Stops this lease if it is the current one. Returns whether it is.
     pub fn withdraw(&self, lease: LeaseId) -> bool {
         let mut state = self.state();
         let runs = state.lease == Some(lease);
@@ -97,26 +99,26 @@ impl StopSwitch {
         runs
     }
 
-    /// Whether the current lease should end.
+    /// Whether the current lease should stop.
     pub fn is_raised(&self) -> bool {
         self.state().stage != StopStage::Run
     }
 
-    /// Ends the running lease and all that begin later.
+    /// Stops the current lease and all later ones.
     pub fn stop(&self, stage: StopStage) {
         let mut state = self.state();
         state.lasting = state.lasting.max(stage);
         self.raise(&mut state, stage);
     }
 
-    /// Stops the worker's process and its clock until the returned value is dropped. Meanwhile the worker starts no
-    /// other.
+    /// Suspends the worker's process and its clock until the returned guard is dropped. The worker
+    /// starts no other process in the meantime.
     pub fn pause(&self) -> PausedProcess<'_> {
         self.clock.pause()
     }
 
-    /// Returns the stage, and makes the descriptor unreadable again. The worker calls this when the descriptor is
-    /// readable.
+    /// Returns the stage, and makes the descriptor unreadable again. The worker calls this when the
+    /// descriptor is readable.
     pub(super) fn stage(&self) -> StopStage {
         let mut state = self.state();
         self.drain(&mut state);
@@ -124,7 +126,8 @@ impl StopSwitch {
     }
 
     fn raise(&self, state: &mut SwitchState, stage: StopStage) {
-        // One byte per rise, and at most two rises per lease: the pipe cannot fill up.
+        // One byte per escalation, and at most two escalations per lease, so the pipe cannot fill
+        // up.
         if stage > state.stage {
             state.stage = stage;
             if (&self.waking).write_all(&[0]).is_ok() {

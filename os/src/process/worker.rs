@@ -1,4 +1,4 @@
-//! What the [`Worker`]s of all systems share: the limits of a process, and its result.
+//! The types shared by the [`Worker`]s of all platforms: a process's limits and its result.
 
 use std::time::Duration;
 
@@ -6,23 +6,26 @@ use flotilla_messages::Output;
 
 use super::{Launch, Launcher, ProcessError, StopSwitch, Worker};
 
-/// The time after which a process that was killed is left alone: it sleeps in the kernel, or belongs to another user.
-pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for a killed process before abandoning it. A process that survives this long is
+/// stuck in the kernel, or belongs to another user.
+pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of bytes to read at a time. That is the default capacity of a pipe on Linux.
 pub(super) const BUFFER: usize = 64 << 10;
-/// The maximum time between two readings of output that goes to files.
-pub(super) const READ_FILES: Duration = Duration::from_millis(100);
+/// The maximum interval between reads of output that is redirected to files.
+pub(super) const FILE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The limits of a process. Windows has no signals, and so no grace period.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The maximum duration.
     pub timeout: Duration,
-    /// The time that its group has from SIGTERM to SIGKILL after the timeout; `None` to send SIGKILL at once.
+    /// The grace period between SIGTERM and SIGKILL for the group after a timeout. `None` sends
+    /// SIGKILL immediately.
     pub grace: Option<Duration>,
     /// Whether the grace period begins with SIGABRT instead of SIGTERM.
     pub abort: bool,
-    /// The number of bytes to keep of each stream: of a longer one, its first and its last half of that.
+    /// The maximum bytes captured per stream. For a longer stream, half of this is kept from the
+    /// start and half from the end.
     pub cap: usize,
 }
 
@@ -31,10 +34,12 @@ pub struct Limits {
 pub struct Ended {
     /// The process's output and exit.
     pub output: Output,
-    /// Whether it was ended through its [`StopSwitch`], so that its output is meaningless.
+    /// Whether the process was stopped through its [`StopSwitch`], which makes its output
+    /// meaningless.
     pub stopped: bool,
-    /// Why the process was killed before its deadline, if a signal had stopped it as a shell's job control does: "it was
-    /// stopped by SIGTTOU: it tried to use the terminal". Nothing would have resumed it.
+    /// Why the process was killed before its deadline, if it was suspended by a job control signal
+    /// and nothing would have resumed it. For example: "it was stopped by SIGTTOU: it tried to use
+    /// the terminal".
     pub suspended: Option<String>,
 }
 
@@ -46,7 +51,8 @@ impl Worker {
         self
     }
 
-    /// Keeps what processes print from the [viewer](StopSwitch::viewed_by), for those that are no attempt at a test.
+    /// Hides process output from the [viewer](StopSwitch::viewed_by). Used for processes that are
+    /// not test attempts.
     #[must_use]
     pub fn unviewed(mut self) -> Self {
         self.is_viewed = false;
@@ -58,7 +64,7 @@ impl Worker {
         self.is_viewed = is_viewed;
     }
 
-    /// Runs one command to its end, and drops what it prints beyond the cap.
+    /// Runs one command to completion, discarding any output beyond the cap.
     ///
     /// # Errors
     /// As [`run`](Self::run).

@@ -8,7 +8,8 @@ use std::path::Path;
 
 pub use self::system::*;
 
-/// Whether a path is the system's name for an open stream, which may lead to any file.
+/// Whether a path is a special name for an open stream, such as `/dev/stdout`, which may resolve to
+/// any file.
 pub fn names_stream(path: &Path) -> bool {
     ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
         .iter()

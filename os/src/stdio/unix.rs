@@ -17,14 +17,16 @@ use crate::files::is_same_file;
 /// The first descriptor after the standard streams.
 const FIRST: RawFd = 3;
 
-/// Makes sure that processes get no descriptors but their standard streams, whatever this process has inherited from
-/// its parent. What it opens itself is never passed on. Call it when the program starts.
+/// Marks all inherited descriptors except the standard streams as close-on-exec, so that child
+/// processes do not receive them. Descriptors that this process opens itself are never inherited.
+/// Call this at startup.
 ///
 /// Before Linux 5.11, and on other systems, this needs `/dev/fd`.
-pub fn keep_descriptors() {
+pub fn set_inherited_cloexec() {
     #[cfg(target_os = "linux")]
     {
-        // SAFETY: The call takes no pointer. With this flag it closes nothing, so all descriptors stay valid.
+        // SAFETY: The call takes no pointer. With this flag it closes nothing, so all descriptors
+        // stay valid.
         let result = unsafe {
             libc::syscall(
                 libc::SYS_close_range,
@@ -37,22 +39,23 @@ pub fn keep_descriptors() {
             return;
         }
     }
-    keep_one_by_one();
+    set_cloexec_one_by_one();
 }
 
-/// Lets the processes that this one starts from now on inherit a descriptor, under the same number.
+/// Lets processes spawned from now on inherit a descriptor, under the same number.
 ///
 /// # Errors
 /// The descriptor is not open.
 pub fn inherit_descriptor(descriptor: RawFd) -> io::Result<()> {
-    // SAFETY: The call takes no pointer and closes nothing. If the descriptor is not open, it only fails.
+    // SAFETY: The call takes no pointer and closes nothing. If the descriptor is not open, it only
+    // fails.
     if unsafe { libc::fcntl(descriptor, libc::F_SETFD, 0) } != 0 {
         return Err(io::Error::last_os_error());
     }
     Ok(())
 }
 
-fn keep_one_by_one() {
+fn set_cloexec_one_by_one() {
     let Ok(entries) = fs::read_dir("/dev/fd") else {
         return;
     };
@@ -60,17 +63,18 @@ fn keep_one_by_one() {
         if let Ok(descriptor) = entry.file_name().to_string_lossy().parse::<RawFd>()
             && descriptor >= FIRST
         {
-            // SAFETY: The call takes no pointer and closes nothing. If the descriptor is gone by now, it only fails.
+            // SAFETY: The call takes no pointer and closes nothing. If the descriptor is gone by
+            // now, it only fails.
             unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) };
         }
     }
 }
 
-/// Returns standard output or standard error, if the path leads to the same file (`/dev/stdout`). Opened once more, a
-/// file would be written from its beginning.
+/// Returns standard output or standard error if the path refers to the same file, as `/dev/stdout`
+/// does. Reopening that file would overwrite it from the beginning.
 ///
 /// # Errors
-/// No file can be opened.
+/// The descriptor cannot be duplicated.
 pub fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     let Ok(wanted) = fs::metadata(path) else {
         return Ok(None);
@@ -87,20 +91,21 @@ pub fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     Ok(None)
 }
 
-/// Takes standard output for one writer. Whatever else is printed there goes to standard error.
+/// Reserves standard output for one writer. Anything else printed to it is redirected to standard
+/// error.
 ///
 /// # Errors
-/// No file can be opened.
+/// The descriptor cannot be duplicated.
 pub fn take_stdout() -> io::Result<File> {
     let stdout = io::stdout().as_fd().try_clone_to_owned()?;
     rustix::stdio::dup2_stdout(io::stderr())?;
     Ok(stdout.into())
 }
 
-/// Opens a named pipe for writes that never wait; `None` if it has no reader yet.
+/// Opens a named pipe for non-blocking writes. Returns `None` if it has no reader yet.
 ///
 /// # Errors
-/// An error of the system.
+/// An I/O error.
 pub fn open_pipe_if_read(path: &Path) -> io::Result<Option<File>> {
     let flags = OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     match rustix::fs::open(path, flags, Mode::empty()) {
@@ -110,24 +115,24 @@ pub fn open_pipe_if_read(path: &Path) -> io::Result<Option<File>> {
     }
 }
 
-/// Waits until a pipe has room, at most for `patience`. Returns whether it has.
+/// Waits up to `timeout` until a pipe is writable. Returns whether it is.
 ///
 /// # Errors
-/// An error of the system.
-pub fn wait_for_room(pipe: &File, patience: Duration) -> io::Result<bool> {
-    let patience = Timespec::try_from(patience).ok();
-    Ok(poll(&mut [PollFd::new(pipe, PollFlags::OUT)], patience.as_ref())? > 0)
+/// An I/O error.
+pub fn wait_for_room(pipe: &File, timeout: Duration) -> io::Result<bool> {
+    let timeout = Timespec::try_from(timeout).ok();
+    Ok(poll(&mut [PollFd::new(pipe, PollFlags::OUT)], timeout.as_ref())? > 0)
 }
 
-/// Writes all bytes to a pipe of [`open_pipe_if_read`]. Returns false if its reader takes nothing
-/// for longer than `patience`.
+/// Writes all bytes to a pipe from [`open_pipe_if_read`]. Returns false if its reader stalls for
+/// longer than `timeout`.
 ///
 /// # Errors
-/// An error of the system.
-pub async fn write_to_pipe(pipe: File, mut bytes: &[u8], patience: Duration) -> io::Result<bool> {
+/// An I/O error.
+pub async fn write_to_pipe(pipe: File, mut bytes: &[u8], timeout: Duration) -> io::Result<bool> {
     let mut pipe = pipe::Sender::from_file(pipe)?;
     while !bytes.is_empty() {
-        let Ok(written) = tokio::time::timeout(patience, pipe.write_buf(&mut bytes)).await else {
+        let Ok(written) = tokio::time::timeout(timeout, pipe.write_buf(&mut bytes)).await else {
             return Ok(false);
         };
         written?;
@@ -135,7 +140,8 @@ pub async fn write_to_pipe(pipe: File, mut bytes: &[u8], patience: Duration) -> 
     Ok(true)
 }
 
-/// Waits until nothing reads standard output anymore, and returns true. Returns false at once if it is not a pipe.
+/// Waits until the reader of standard output has closed it, and returns true. Returns false
+/// immediately if it is not a pipe.
 ///
 /// # Errors
 /// Standard output cannot be watched.
@@ -144,9 +150,10 @@ pub async fn reader_left() -> io::Result<bool> {
     if FileType::from_raw_mode(fstat(&output)?.st_mode) != FileType::Fifo {
         return Ok(false);
     }
-    // Only watched, never written to, so that it need not be non-blocking: all who print here share that mode.
+    // This handle is only watched, never written to, so it can stay blocking. Making it
+    // non-blocking would affect everything else that prints to standard output.
     let pipe = pipe::Sender::from_owned_fd_unchecked(output.as_fd().try_clone_to_owned()?)?;
-    // The state of a pipe without a reader.
+    // A pipe without a reader is reported as being in an error state.
     while !pipe.ready(Interest::ERROR).await?.is_error() {}
     Ok(true)
 }
@@ -159,7 +166,7 @@ mod tests {
 
     #[test]
     fn either_way_keeps_all_descriptors_but_the_standard_streams() {
-        for keep in [keep_descriptors, keep_one_by_one] {
+        for keep in [set_inherited_cloexec, set_cloexec_one_by_one] {
             let inherited = dup(std::io::stderr()).unwrap();
             assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::empty()));
             keep();

@@ -1,4 +1,5 @@
-//! The standard streams on Windows. No file [is a pipe](crate::files::is_pipe) here, so the functions for pipes only fail.
+//! The standard streams on Windows. No file [is a pipe](crate::files::is_pipe) here, so the pipe
+//! functions always fail.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -9,13 +10,13 @@ use std::time::Duration;
 use windows_sys::Win32::System::Console::{STD_OUTPUT_HANDLE, SetStdHandle};
 
 /// Does nothing: a process cannot list the handles that it has inherited.
-pub fn keep_descriptors() {}
+pub fn set_inherited_cloexec() {}
 
-/// Returns standard output for `/dev/stdout` and standard error for `/dev/stderr`, so that commands work on all systems.
-/// Likewise, `/dev/null` is the device `NUL`.
+/// Returns standard output for `/dev/stdout` and standard error for `/dev/stderr`, so that commands
+/// work on all systems. Likewise, `/dev/null` is the device `NUL`.
 ///
 /// # Errors
-/// No file can be opened.
+/// The handle cannot be duplicated or opened.
 pub fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     let handle = match path.to_str() {
         Some("/dev/stdout") => io::stdout().as_handle().try_clone_to_owned()?,
@@ -26,10 +27,11 @@ pub fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     Ok(Some(handle.into()))
 }
 
-/// Takes standard output for one writer. Whatever else is printed there goes to standard error.
+/// Reserves standard output for one writer. Anything else printed to it is redirected to standard
+/// error.
 ///
 /// # Errors
-/// No file can be opened.
+/// The handle cannot be duplicated.
 pub fn take_stdout() -> io::Result<File> {
     let stdout = io::stdout().as_handle().try_clone_to_owned()?;
     // SAFETY: The handle of standard error stays open for as long as this process runs.
@@ -39,7 +41,7 @@ pub fn take_stdout() -> io::Result<File> {
     }
 }
 
-/// Fails.
+/// Unsupported on Windows.
 ///
 /// # Errors
 /// Always.
@@ -47,7 +49,7 @@ pub fn open_pipe_if_read(_: &Path) -> io::Result<Option<File>> {
     Err(ErrorKind::Unsupported.into())
 }
 
-/// Fails.
+/// Unsupported on Windows.
 ///
 /// # Errors
 /// Always.
@@ -55,7 +57,7 @@ pub fn wait_for_room(_: &File, _: Duration) -> io::Result<bool> {
     Err(ErrorKind::Unsupported.into())
 }
 
-/// Fails.
+/// Unsupported on Windows.
 ///
 /// # Errors
 /// Always.
@@ -63,10 +65,11 @@ pub async fn write_to_pipe(_: File, _: &[u8], _: Duration) -> io::Result<bool> {
     Err(ErrorKind::Unsupported.into())
 }
 
-/// Returns false: only a write shows that the reader of standard output has left.
+/// Returns false: on Windows, only a write reveals that the reader of standard output has closed
+/// it.
 ///
 /// # Errors
-/// None on this system.
+/// Never fails on this platform.
 pub async fn reader_left() -> io::Result<bool> {
     Ok(false)
 }

@@ -1,4 +1,4 @@
-//! The terminal of this process: its size, whose it is, and the keys that are typed there.
+//! This process's terminal: its size, whether we are in its foreground, and keyboard input.
 
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
@@ -6,7 +6,7 @@ mod system;
 
 pub use self::system::*;
 
-/// Returns the numbers of columns and rows of the terminal; 80 and 24 if they are not known.
+/// Returns the terminal's width and height, or 80 by 24 if they are unknown.
 pub fn size() -> (usize, usize) {
     match terminal_size::terminal_size_of(std::io::stdout()) {
         Some((columns, rows)) => (columns.0.into(), rows.0.into()),
@@ -14,15 +14,15 @@ pub fn size() -> (usize, usize) {
     }
 }
 
-/// What a run does with the keys that are typed while it is in the foreground. Needs the reaper, which restores the
-/// terminal if this process is killed. On Windows, keys are always left.
+/// How a run handles keyboard input while it is in the foreground. Requires the reaper, which
+/// restores the terminal if this process is killed. On Windows, input is always left alone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TypedKeys {
-    /// Nothing: the terminal stays as it is.
+    /// Input is left alone, and the terminal is unchanged.
     #[default]
     Left,
-    /// Keys are not echoed, as they would garble a display that is drawn again and again.
+    /// Keys are not echoed, since they would garble a display that is continually redrawn.
     Hidden,
-    /// Keys are read, and some do something. None reaches the shell.
+    /// Keys are read, and some trigger actions. None reaches the shell.
     Read,
 }

@@ -1,7 +1,7 @@
 //! The terminal on Linux and macOS.
 //!
-//! A run changes the terminal's modes. The runner restores them when it ends or is paused, and the
-//! reaper does if the runner was killed.
+//! A run changes the terminal's modes. The runner restores them when it exits or is paused, and the
+//! reaper does so if the runner is killed.
 
 use std::fmt;
 use std::fs::File;
@@ -19,22 +19,24 @@ use rustix::termios::{
 
 use super::TypedKeys;
 
-/// Whether standard output is the terminal of this process, and not of others (`setsid`).
+/// Whether standard output is this process's controlling terminal. After `setsid`, it is not.
 pub fn owns_output() -> bool {
     is_controlling(io::stdout())
 }
 
-/// Whether standard input is the terminal of this process.
+/// Whether standard input is this process's controlling terminal.
 pub fn owns_input() -> bool {
     is_controlling(io::stdin())
 }
 
-/// Returns true if this process is in the terminal's foreground. In the background (`runner &`), somebody types there.
+/// Whether this process is in the terminal's foreground. In the background (`runner &`), the user
+/// may be typing there.
 pub fn in_foreground() -> bool {
     is_foreground_of(io::stdout())
 }
 
-/// The error of `tcgetpgrp` if the foreground group was created outside this process's PID namespace, as with `--sandbox`.
+/// The error of `tcgetpgrp` if the foreground group was created outside this process's PID
+/// namespace, as with `--sandbox`.
 const GROUP_HAS_NO_ID: Errno = Errno::OPNOTSUPP;
 
 fn is_controlling(terminal: impl AsFd) -> bool {
@@ -43,15 +45,16 @@ fn is_controlling(terminal: impl AsFd) -> bool {
 
 fn is_foreground_of(terminal: impl AsFd) -> bool {
     match tcgetpgrp(terminal) {
-        // Unlike rustix, nix allows for a group whose id is 0 in this namespace.
+        // Unlike rustix, nix accepts a group whose ID is 0 in this namespace.
         Ok(group) => group.as_raw_nonzero().get() == nix::unistd::getpgrp().as_raw(),
         Err(GROUP_HAS_NO_ID) => may_read_terminal().unwrap_or(false),
         Err(_) => false,
     }
 }
 
-/// Tells foreground from background without ids: while SIGTTIN is blocked, a read in the background fails with EIO
-/// (POSIX.1-2024, 11.1.4). The read is empty, so it takes no input.
+/// Detects whether we are in the foreground without using group IDs: while SIGTTIN is blocked, a
+/// background read fails with EIO (POSIX.1-2024, 11.1.4). The read has zero length, so it consumes
+/// no input.
 fn may_read_terminal() -> io::Result<bool> {
     let terminal = open_terminal()?;
     let mask = SigSet::from(Signal::SIGTTIN).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
@@ -60,7 +63,7 @@ fn may_read_terminal() -> io::Result<bool> {
     Ok(read != Err(Errno::IO))
 }
 
-/// Opens the controlling terminal for reads and writes that never wait.
+/// Opens the controlling terminal for non-blocking reads and writes.
 fn open_terminal() -> io::Result<File> {
     File::options()
         .read(true)
@@ -69,23 +72,24 @@ fn open_terminal() -> io::Result<File> {
         .open("/dev/tty")
 }
 
-/// The controlling terminal of this process, and the local modes (such as the echo of typed keys) that a run switches
-/// off. In the background, a terminal is left alone: its modes are another process's, and using it would stop this one
-/// (SIGTTOU, SIGTTIN).
+/// This process's controlling terminal, and the local modes (such as echo) that a run disables. In
+/// the background, the terminal is left alone: its modes belong to another process, and using it
+/// would suspend this one (SIGTTOU, SIGTTIN).
 #[derive(Debug)]
 pub(crate) struct TerminalModes {
     terminal: File,
     unwanted: LocalModes,
-    /// What this process has switched off. Another runner in the same terminal may have been first: then it is that one
-    /// which switches the modes on again.
+    /// The modes that this process has disabled. If another runner in the same terminal disabled a
+    /// mode first, that runner re-enables it.
     off: LocalModes,
 }
 
 impl TerminalModes {
-    /// Prepares the terminal, and changes nothing yet. `None` if it stays as it is, or there is none.
+    /// Opens the terminal without changing it yet. Returns `None` if no change is needed or there
+    /// is no terminal.
     ///
-    /// Without ICANON, each key can be read at once. Then keys are for this process alone: whatever
-    /// was typed and not read is discarded when the modes change.
+    /// Without ICANON, each key can be read immediately. Input then belongs to this process alone,
+    /// so unread input is discarded when the modes change.
     pub(crate) fn new(keys: TypedKeys) -> Option<Self> {
         let unwanted = match keys {
             TypedKeys::Left => return None,
@@ -104,9 +108,9 @@ impl TerminalModes {
         self.terminal.as_fd().try_clone_to_owned()
     }
 
-    /// Switches the unwanted modes off if this process is in the foreground. `reaper` is told first: this process may be
-    /// killed at any time. May be called again and again: a shell may have moved this process to the foreground, or set
-    /// the modes.
+    /// Disables the unwanted modes if this process is in the foreground. `reaper` is notified
+    /// first, because this process may be killed at any time. May be called repeatedly, since a
+    /// shell may have moved this process to the foreground or reset the modes.
     pub(crate) fn change(&mut self, reaper: &mut impl Write) -> io::Result<()> {
         if !self.in_foreground() {
             return Ok(());
@@ -131,11 +135,12 @@ impl TerminalModes {
         self.discard_keys()
     }
 
-    /// Returns the keys that were typed since the last call. Nothing in the background, and if ICANON is on.
+    /// Returns the keys typed since the last call. Returns nothing in the background, or if ICANON
+    /// is on.
     pub(crate) fn read_keys(&mut self) -> Vec<u8> {
         let mut buffer = [0; 256];
         let reads = self.unwanted.contains(LocalModes::ICANON) && self.in_foreground();
-        // An error means that there are none, or no terminal any more.
+        // An error means that there is no input, or that the terminal is gone.
         let count = if reads {
             self.terminal.read(&mut buffer).unwrap_or(0)
         } else {
@@ -144,7 +149,7 @@ impl TerminalModes {
         buffer[..count].to_vec()
     }
 
-    /// Switches on what [`TerminalModes::change`] has switched off.
+    /// Re-enables the modes that [`TerminalModes::change`] disabled.
     pub(crate) fn restore(&mut self, reaper: &mut impl Write) -> io::Result<()> {
         let off = std::mem::replace(&mut self.off, LocalModes::empty());
         if off.is_empty() {
@@ -176,12 +181,12 @@ impl TerminalModes {
     }
 }
 
-/// The message about the terminal from a runner to its reaper, in one line.
+/// A one-line message from a runner to its reaper about the terminal's modes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ModeChange {
-    /// The local modes that the runner has switched off.
+    /// The local modes that the runner disabled.
     off: LocalModes,
-    /// Those that it left on.
+    /// The local modes that it left enabled.
     left: LocalModes,
 }
 
@@ -192,7 +197,7 @@ impl fmt::Display for ModeChange {
 }
 
 impl ModeChange {
-    /// Reads a line that a runner wrote.
+    /// Parses a line written by a runner.
     pub(crate) fn parse(line: &str) -> Option<Self> {
         let (off, left) = line.split_once(' ')?;
         let modes = |word: &str| word.parse().ok().map(LocalModes::from_bits_retain);
@@ -202,14 +207,15 @@ impl ModeChange {
         })
     }
 
-    /// Undoes the change, unless somebody else has set the modes since: a shell does so at once when its job was killed.
-    /// Erases what the runner had drawn below the cursor, too. Meant for a process of another session, which a terminal
-    /// never stops.
+    /// Undoes the change, unless something else has set the modes since, as a shell does
+    /// immediately when its job is killed. Also erases what the runner drew below the cursor.
+    /// Intended for a process in another session, which the terminal never suspends.
     pub(crate) fn undo(self, mut terminal: impl AsFd + Write) {
         if self.off.is_empty() {
             return;
         }
-        // The write does not wait, so it fails while the shell prints "Killed". The terminal may also be gone.
+        // The write is non-blocking, so it fails while the shell prints "Killed". The terminal may
+        // also be gone.
         for _ in 0..100 {
             match terminal.write_all(b"\x1b[J") {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -218,7 +224,8 @@ impl ModeChange {
                 _ => break,
             }
         }
-        // The line editor of bash wants the same local modes as a run. Unlike a run, it also switches ICRNL off.
+        // Check ICRNL too, because bash's line editor uses the same local modes as a run but also
+        // disables ICRNL.
         if let Ok(modes) = tcgetattr(&terminal)
             && modes.local_modes == self.left
             && modes.input_modes.contains(InputModes::ICRNL)

@@ -7,7 +7,8 @@ use windows_sys::Win32::System::Console::{
     ENABLE_VIRTUAL_TERMINAL_PROCESSING, GetConsoleMode, SetConsoleMode,
 };
 
-/// Whether standard output is a console that understands escape sequences. It is asked to.
+/// Whether standard output is a console that supports escape sequences. Enables them as a side
+/// effect.
 pub fn owns_output() -> bool {
     let console = io::stdout().as_raw_handle();
     let mut mode = 0;
@@ -24,7 +25,7 @@ pub fn owns_input() -> bool {
     io::stdin().is_terminal()
 }
 
-/// Whether standard output is a console: Windows has no processes in the background.
+/// Whether standard output is a console, since Windows has no background processes.
 pub fn in_foreground() -> bool {
     io::stdout().is_terminal()
 }

@@ -1,4 +1,4 @@
-//! GoogleTest binaries that are suites without a `suite.toml` (`--gtest`).
+//! Suites that consist of a single GoogleTest binary and need no `suite.toml` (`--gtest`).
 
 use std::path::{Path, PathBuf};
 
@@ -9,13 +9,15 @@ use flotilla_os::files::has_execute_bit;
 use super::config::Config;
 use crate::kit::error::OpenError;
 
-/// Options that GoogleTest's own help names, and so every program that is linked with it.
+/// Option names that appear in GoogleTest's help text, and therefore in every program linked with
+/// it.
 const OPTIONS: [&str; 2] = ["gtest_list_tests", "gtest_filter"];
-/// The size of the largest program that is searched for them, in MiB.
+/// The maximum size of a program that is searched for [`OPTIONS`], in MiB.
 const MAX_MEBIBYTES: u64 = 16 << 10;
 
-/// Returns whether a file is a program that contains GoogleTest's option names. It is not run to find that out: any
-/// other program may do harm when it is asked for its tests.
+/// Returns whether a file is an executable that contains GoogleTest's option names.
+///
+/// The file is scanned rather than run, because running an arbitrary program could do harm.
 pub fn is_google_test(path: &Path) -> bool {
     if !path.is_file() || !has_execute_bit(path) {
         return false;
@@ -23,7 +25,7 @@ pub fn is_google_test(path: &Path) -> bool {
     let mut found = [false; OPTIONS.len()];
     let mut window = Vec::new();
     let search = |piece: &[u8]| {
-        // A name may begin in the last piece.
+        // Keep the tail of the previous chunk, since a name may span two chunks.
         window.drain(..window.len().saturating_sub(OPTIONS[0].len()));
         window.extend_from_slice(piece);
         for (found, option) in found.iter_mut().zip(OPTIONS) {
@@ -37,17 +39,17 @@ pub fn is_google_test(path: &Path) -> bool {
     found.iter().all(|found| *found)
 }
 
-/// A GoogleTest binary that is a suite.
+/// A GoogleTest binary that is used as a suite.
 #[derive(Debug, PartialEq)]
 pub struct BinarySuite {
-    /// The name of the suite: that of the file, without `.exe`.
+    /// The suite's name: the file name without `.exe`.
     pub name: String,
     /// The binary's absolute path.
     pub path: PathBuf,
 }
 
 impl BinarySuite {
-    /// Creates the suite of the binary at an absolute path. On Windows, `.exe` may be left out.
+    /// Creates the suite for the binary at an absolute path. On Windows, `.exe` may be omitted.
     pub fn new(path: &Path) -> Self {
         let path = System::HOST.program(path).into_owned();
         let name = System::HOST
@@ -64,10 +66,11 @@ impl BinarySuite {
         self.path.parent().unwrap_or(&self.path)
     }
 
-    /// Returns the `suite.toml` that the binary would have in its directory, with its text.
+    /// Generates an equivalent `suite.toml` for the binary's directory, and returns it both parsed
+    /// and as text.
     ///
     /// # Errors
-    /// The binary is not built, or is no GoogleTest binary.
+    /// The binary has not been built, or is not a GoogleTest binary.
     pub fn config(&self, root: &Path) -> Result<(Config, String), OpenError> {
         let file = self.path.strip_prefix(root).unwrap_or(&self.path);
         if !self.path.exists() {
@@ -77,8 +80,8 @@ impl BinarySuite {
             return Err(OpenError::option(
                 "TESTS or --gtest",
                 file.display().to_string(),
-                "it is no GoogleTest binary, as it lacks that library's option names; \
-                 'runner help suites' says how to describe other programs",
+                "it is not a GoogleTest binary: it lacks that library's option names\n\
+                 help: see 'runner help suites' for how to run other programs",
             ));
         }
         let name = self.name.replace('{', "{{").replace('}', "}}");

@@ -1,4 +1,5 @@
-//! Tests of custom suites with the settings from their source, and their test cases.
+//! Builds the test cases of a custom suite from its configuration and the directives in each test's
+//! source.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,14 +13,14 @@ use flotilla_messages::{
 use super::config::{CustomKind, JudgeConfig};
 use super::directives::CustomDirectives;
 use super::find::{CustomTest, RUN_DISABLED, is_disabled};
-use super::golden::Announced;
-use super::loader::{FILE, is_there};
+use super::golden::CommentExpectations;
+use super::loader::{FILE, may_exist};
 use super::records::{Start, path_arg};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
-use super::template::{Hole, SuitePlaces, Template, Values, no_value_message};
+use super::template::{Placeholder, SuiteValues, Template, Values, no_value_message};
 use crate::expectations::Outcomes;
 use crate::kind::{
-    CaseContext, FileError, OwnFlags, PreparedTest, Source, SuiteKind, TestError, TestFlags,
+    CaseContext, FileError, KindFlags, PreparedTest, Source, SuiteKind, TestError, TestFlags,
     TestKey,
 };
 use crate::kit::error::ReadError;
@@ -27,9 +28,9 @@ use crate::kit::text_arg;
 use crate::syntax::frontmatter;
 use crate::syntax::frontmatter::Quirks;
 
-/// The values of the placeholders in the command of one test.
-struct OfTest<'a> {
-    places: &'a SuitePlaces,
+/// The placeholder values for one test's command.
+struct TestValues<'a> {
+    places: &'a SuiteValues,
     file: Option<&'a Arg>,
     name: &'a str,
     flags: Vec<Arg>,
@@ -37,54 +38,55 @@ struct OfTest<'a> {
     seed: i64,
 }
 
-impl Values for OfTest<'_> {
+impl Values for TestValues<'_> {
     fn root(&self) -> &Path {
         self.places.root()
     }
 
-    fn list(&self, hole: Hole) -> Vec<Arg> {
-        match hole {
-            Hole::Flags => self.flags.clone(),
+    fn list(&self, placeholder: Placeholder) -> Vec<Arg> {
+        match placeholder {
+            Placeholder::Flags => self.flags.clone(),
             _ => self.files.clone(),
         }
     }
 
-    fn one(&self, hole: Hole) -> Option<Arg> {
-        match hole {
-            Hole::File => self.file.cloned(),
-            Hole::Name => Some(text_arg(self.name)),
-            Hole::Seed => Some(Arg::Text(self.seed.to_string())),
-            _ => self.places.one(hole),
+    fn one(&self, placeholder: Placeholder) -> Option<Arg> {
+        match placeholder {
+            Placeholder::File => self.file.cloned(),
+            Placeholder::Name => Some(text_arg(self.name)),
+            Placeholder::Seed => Some(Arg::Text(self.seed.to_string())),
+            _ => self.places.one(placeholder),
         }
     }
 }
 
-impl OfTest<'_> {
-    /// Returns the value of a template of one word.
+impl TestValues<'_> {
+    /// Expands a template that consists of a single argument.
     fn path(&self, template: &Template) -> Result<Option<Arg>, TestError> {
         let words = template.fill(self).map_err(no_value_message)?;
         Ok(words.into_iter().next())
     }
 
-    /// Returns the program of this test: its own, or the one that all tests of the command share.
+    /// Returns the program that runs this test, which is either specific to the test or shared by
+    /// all tests of the command.
     fn program(&self, command: &TestCommand) -> Result<Program, TestError> {
         match &command.program {
             TestProgram::Shared(program) => Ok(program.clone()),
-            TestProgram::OfTest(word) => match self.path(word)? {
+            TestProgram::PerTest(word) => match self.path(word)? {
                 Some(path @ (Arg::Path(_) | Arg::Text(_))) => Ok(Program::Shell(path)),
-                _ => Err("its command does not begin with a program's path".into()),
+                _ => Err("its command does not start with the path of a program".into()),
             },
         }
     }
 }
 
-/// Returns the file that is a test's standard input, if the suite names one and it exists.
+/// Returns the file to use as a test's standard input, if the suite configures one and it exists.
 pub fn input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
     let file = named_input(suite, test)?;
-    is_there(Path::new(&file.resolve(suite.places.root()))).then_some(file)
+    may_exist(Path::new(&file.resolve(suite.places.root()))).then_some(file)
 }
 
-/// Returns the files that would be the inputs of tests if they existed, relative to the root.
+/// Returns the standard input files that are configured but do not exist, relative to the root.
 pub fn absent_inputs(suite: &CustomSuite) -> Vec<PathBuf> {
     let without = suite
         .listed
@@ -95,7 +97,7 @@ pub fn absent_inputs(suite: &CustomSuite) -> Vec<PathBuf> {
 }
 
 fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
-    let values = OfTest {
+    let values = TestValues {
         places: &suite.places,
         file: test.file.as_ref(),
         name: &test.name,
@@ -103,18 +105,18 @@ fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
         files: Vec::new(),
         seed: 0,
     };
-    // The placeholders that `stdin` may have always have a value.
+    // Every placeholder that is allowed in `stdin` always has a value.
     values.path(suite.config.stdin.as_ref()?).ok()?
 }
 
-/// A test of a custom suite whose source was read.
+/// A test of a custom suite whose source has been read.
 #[derive(Debug)]
 pub struct CustomPrepared {
     suite: Arc<CustomSuite>,
     key: TestKey,
-    /// The source, if its directives or a judge may need it.
+    /// The source. Empty unless it is needed for directives or by a judge.
     source: Vec<u8>,
-    /// What the source's directives say.
+    /// The directives found in the source.
     directives: CustomDirectives,
 }
 
@@ -140,8 +142,9 @@ impl CustomPrepared {
         let of_records = test.records.iter().flat_map(|record| &*record.judges);
         let mut judges = of_records.chain([&config.judge]);
         if config.directives.is_none() && !judges.any(JudgeConfig::reads_source) {
-            // A program that is given a pipe would wait for its deadline. One that cannot open its file would fail, which
-            // may be just what is expected.
+            // Check that the file can be opened anyway. Given a pipe, the program would block until
+            // its timeout. Given an unreadable file, it would fail, which could be mistaken for the
+            // expected outcome.
             root.open(path).map_err(cannot)?;
             return Ok(prepared);
         }
@@ -153,12 +156,13 @@ impl CustomPrepared {
         Ok(prepared)
     }
 
-    /// Returns all flags, in the order of the command line.
+    /// Returns all of the test's flags, in command-line order.
     fn flags(&self, context: &CaseContext<'_>) -> Vec<String> {
         let config = &self.suite.config;
         let disabled =
             matches!(config.kind, CustomKind::GoogleTest { .. }) && is_disabled(&context.name.name);
-        // In most programs later flags override earlier ones, so the extra flags of the command line come last.
+        // In most programs later flags override earlier ones, so the extra flags of the command
+        // line come last.
         let mut flags = [
             config.flags.as_slice(),
             &self.directives.flags,
@@ -173,7 +177,8 @@ impl CustomPrepared {
         flags
     }
 
-    /// Returns the command of this test and further replacements in its output, from the suite's `[[override]]` tables.
+    /// Applies the suite's `[[override]]` tables. Returns the test's command and any additional
+    /// output replacements.
     fn overridden(&self, test: &CustomTest) -> (&TestCommand, Vec<Replacement>) {
         let suite = &*self.suite;
         let mut command = &suite.command;
@@ -187,8 +192,8 @@ impl CustomPrepared {
         (command, replacements)
     }
 
-    /// Returns the expectation of the test. Flags are checked for contradictions only in suites whose engine gets the
-    /// flags of variants.
+    /// Returns the test's expectation. Flags are checked for contradictions only in suites that
+    /// pass variant flags to the engine.
     fn expectation(&self, context: &CaseContext<'_>) -> Expectation {
         let config = &self.suite.config;
         if !config.variants {
@@ -210,7 +215,7 @@ impl CustomPrepared {
         }))
     }
 
-    /// Returns the checks of one judge, with what the test's source adds to them.
+    /// Returns the checks of one judge, including those specified in the test's source.
     fn checks(
         &self,
         test: &CustomTest,
@@ -218,9 +223,9 @@ impl CustomPrepared {
         expectation: &Expectation,
     ) -> Result<Checks, TestError> {
         if judge.reads_source() && test.file.is_none() {
-            return Err("its judge reads its source, but its record has no file".into());
+            return Err("its judge needs the test's source, but its record has no `file`".into());
         }
-        let announced = Announced::read(&self.source, &judge.comments)
+        let from_comments = CommentExpectations::read(&self.source, &judge.comments)
             .map_err(|error| invalid_source(test, error))?;
         let mut negative = None;
         if judge.test262 {
@@ -232,25 +237,26 @@ impl CustomPrepared {
         let exit_code = self
             .directives
             .exit_code
-            .or(announced.exit_code.map(i32::from));
-        // A test that must end with an error must also exit with a code other than 0.
+            .or(from_comments.exit_code.map(i32::from));
+        // A negative test must also exit with a non-zero code.
         let exit = match (exit_code, judge.exit) {
             (Some(code), _) => ExitRule::Code(code),
             (None, ExitRule::Code(0)) if negative.is_some() => ExitRule::Failure,
             (None, rule) => rule,
         };
         let mut skip = judge.skip.clone();
-        // A test that must end with this exit code has done so.
+        // If the test is expected to exit with the skip code, that code means a pass rather than a
+        // skip.
         skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
         Ok(Checks {
             exit,
-            // Known failures among the subtests excuse an exit code too.
+            // With TAP, known failures among the subtests also justify a failing exit code.
             is_known_failure: expectation.outcomes != [Outcome::Pass] || judge.is_tap,
             crashes: judge.crashes.unwrap_or(self.suite.run.rules.crashes),
             compare: judge.expected.as_ref().map(|(_, compare)| *compare),
             inline: InlineOutput {
                 by: judge.comments_by,
-                ..announced.output
+                ..from_comments.output
             },
             replacements: judge.replacements.clone(),
             stdout: judge.stdout.clone(),
@@ -263,7 +269,7 @@ impl CustomPrepared {
     }
 }
 
-/// Returns the error for a mistake in the source of a test.
+/// Wraps an error found in a test's source, adding the file's path if there is one.
 fn invalid_source(test: &CustomTest, error: impl Into<TestError>) -> TestError {
     match &test.source {
         Source::File(path) => FileError::Invalid(error.into(), path.clone()).into(),
@@ -272,10 +278,10 @@ fn invalid_source(test: &CustomTest, error: impl Into<TestError>) -> TestError {
 }
 
 impl PreparedTest for CustomPrepared {
-    fn own_flags(&self) -> OwnFlags {
-        OwnFlags {
+    fn kind_flags(&self) -> KindFlags {
+        KindFlags {
             build: Vec::new(),
-            written: [self.directives.flags.as_slice(), &self.suite.config.flags].concat(),
+            from_source: [self.directives.flags.as_slice(), &self.suite.config.flags].concat(),
             suite_file: self.suite.dir.join(FILE),
         }
     }
@@ -285,17 +291,17 @@ impl PreparedTest for CustomPrepared {
         let config = &suite.config;
         let root = suite.places.root();
         let test = suite.test(self.key).ok_or(FileError::NoSuchTest)?;
-        // A test that is skipped before it has variants is listed with its first record.
+        // A test that is skipped before its variants are expanded is listed with its first record.
         let mut records = test.records.iter();
         let record = records.find(|record| record.variant_or_default() == context.name.variant);
         let record = record.or(test.records.first());
-        // Such a record already has the flags of its variant.
+        // A record that specifies a variant already includes that variant's flags.
         if suite.variants_of(self.key).is_some() {
             context.variant_flags.clear();
         }
 
         let named_file = |file: &String| suite.test_dir.arg_normalized(root, file);
-        let values = OfTest {
+        let values = TestValues {
             places: &suite.places,
             file: test.file.as_ref(),
             name: &test.name,
@@ -307,7 +313,7 @@ impl PreparedTest for CustomPrepared {
         let mut start = Start {
             program: Program::Builtin,
             args: Vec::new(),
-            takes_flags: command.args.has(Hole::Flags),
+            takes_flags: command.args.has(Placeholder::Flags),
             env: config.env.clone(),
             process: ProcessSetup {
                 input: input(suite, test),
@@ -326,7 +332,9 @@ impl PreparedTest for CustomPrepared {
             }
         }
         if !start.takes_flags && !context.variant_flags.is_empty() {
-            return Err("its command has no {flags}, so it cannot get those of its variant".into());
+            return Err(
+                "its command has no {flags}, so the variant's flags cannot be passed".into(),
+            );
         }
 
         let judges = record.map_or(std::slice::from_ref(&config.judge), |record| &record.judges);
@@ -364,14 +372,14 @@ impl PreparedTest for CustomPrepared {
         }
 
         let slow = context.outcomes.has(Outcomes::SLOW);
-        let mut patience = config.timeout_factor;
+        let mut timeout_factor = config.timeout_factor;
         if slow {
-            patience *= context.run.rules.slow_factor;
+            timeout_factor *= context.run.rules.slow_factor;
         }
         let case = context.into_case(
             start.program,
             start.args,
-            patience,
+            timeout_factor,
             Judge::Checks(checks),
             expectation,
         );
@@ -385,7 +393,7 @@ impl PreparedTest for CustomPrepared {
             slow,
             setup: suite.setup.clone().map(Box::new),
             service: suite.service.clone().map(Box::new),
-            random_seed: command.args.has(Hole::Seed).then_some(values.seed),
+            random_seed: command.args.has(Placeholder::Seed).then_some(values.seed),
             ..case
         })
     }

@@ -1,4 +1,4 @@
-//! The contents of a `suite.toml`, parsed and checked.
+//! Parses and validates a `suite.toml`.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -16,22 +16,22 @@ use super::keys::{
     RawReplacement, RawStream, SuiteToml,
 };
 use super::patterns::{FilePatterns, expression};
-use super::template::{Allowed, Hole, Template};
+use super::template::{Allowed, Placeholder, Template};
 use crate::expectations::skips::line_finder;
 use crate::expectations::table::{Expect, OneOrMany, place_in, seconds, toml_problem};
 use crate::syntax::python::{Diagnostic, Problem};
 use crate::syntax::shlex;
 
-/// A parsed and checked `suite.toml`.
+/// A parsed and validated `suite.toml`.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// How the suite's tests are found.
     pub kind: CustomKind,
     /// The command that runs one test.
     pub command: Template,
-    /// The path of the file that is a test's standard input.
+    /// The path of the file to use as a test's standard input.
     pub stdin: Option<Template>,
-    /// How the process of each test is set up, apart from its input.
+    /// How each test's process is set up, apart from its standard input.
     pub process: ProcessSetup,
     /// The `[[override]]` tables.
     pub overrides: Vec<Override>,
@@ -41,29 +41,31 @@ pub struct Config {
     pub flags: Vec<String>,
     /// Environment variables for the tests, and for the command that lists them.
     pub env: BTreeMap<String, String>,
-    /// Environment variables that are removed for them.
+    /// Environment variables to remove for the tests and the list command.
     pub unset_env: Vec<String>,
-    /// The time limit of the tests, which replaces that of the run.
+    /// The timeout for each test, which replaces the run's timeout.
     pub timeout: Option<Duration>,
-    /// The factor for the time limit of the tests; more than 0.
+    /// A multiplier for the test timeout, greater than 0.
     pub timeout_factor: f64,
     /// The command that prepares a machine for the tests.
     pub setup: Option<Template>,
-    /// The command of the server that the tests need, with the number of its ports.
+    /// The command that starts the server the tests need, and the number of ports it listens on.
     pub service: Option<(Template, usize)>,
-    /// The time limit of each setup command of the suite, and for the start of its service.
+    /// The timeout for each of the suite's setup commands, and for starting its service.
     pub setup_timeout: Duration,
-    /// True if the tests run in all selected variants, false if only in `default`.
+    /// Whether the tests run in all selected variants, rather than only in `default`.
     pub variants: bool,
-    /// Paths of files and directories that tests need on other machines, relative to the root and below it.
+    /// Files and directories that the tests need on other machines. All are inside the root and
+    /// relative to it.
     pub inputs: Vec<PathBuf>,
-    /// The start of a comment that may be a directive, such as `//`.
+    /// The comment prefix that introduces a directive, such as `//`.
     pub directives: Option<String>,
     /// How outputs are judged.
     pub judge: JudgeConfig,
-    /// The `[judge]` table as it is written, whose keys are the defaults of records.
+    /// The raw `[judge]` table, which provides the defaults for the judges of records.
     pub judge_keys: toml::Table,
-    /// The line of the `list` command, which is where the expectations of records come from.
+    /// The line of the `list` key, which is reported as the location of expectations that come from
+    /// records.
     pub list_line: usize,
     /// The `[[expect]]` tables.
     pub expect: Vec<Spanned<Expect>>,
@@ -71,14 +73,14 @@ pub struct Config {
     pub warnings: Vec<String>,
 }
 
-/// Another command or further replacements for some tests.
+/// A different command or additional replacements for some of the tests.
 #[derive(Clone, Debug)]
 pub struct Override {
-    /// Patterns of the files of these tests.
+    /// Patterns that select these tests by file.
     pub files: FilePatterns,
-    /// The command that runs one of them.
+    /// The command that runs each of these tests.
     pub command: Option<Template>,
-    /// Replacements that follow those of the suite.
+    /// Replacements that are applied after the suite's.
     pub replacements: Vec<Replacement>,
     /// The byte offset of the table in the file.
     pub at: usize,
@@ -91,9 +93,9 @@ pub enum CustomKind {
     Files {
         /// Patterns of the files that are tests.
         include: FilePatterns,
-        /// Patterns of the files among them that are not tests.
+        /// Patterns of files to exclude from those matches.
         exclude: Box<FilePatterns>,
-        /// True if test names keep the extensions of their files.
+        /// Whether test names keep the extensions of their files.
         keep_extensions: bool,
     },
     /// A GoogleTest binary lists the tests.
@@ -105,7 +107,7 @@ pub enum CustomKind {
     List {
         /// The command and its arguments.
         list: Template,
-        /// True if it prints records instead of names.
+        /// Whether the command prints JSON records instead of names.
         records: bool,
     },
 }
@@ -113,96 +115,118 @@ pub enum CustomKind {
 /// How outputs are judged. All conditions must hold.
 #[derive(Clone, Debug)]
 pub struct JudgeConfig {
-    /// How the process must end.
+    /// How the process must exit.
     pub exit: ExitRule,
-    /// Which ends are crashes; `None` for the rule of the tree.
+    /// Which exits are treated as crashes, or `None` to use the tree's rule.
     pub crashes: Option<CrashRule>,
     /// The path of the file that a stream is compared with, and how it is compared.
     pub expected: Option<(Template, Compare)>,
     /// Whether both streams go into one pipe.
     pub streams: Streams,
-    /// What is replaced in a stream before it is compared.
+    /// Replacements applied to a stream before it is compared.
     pub replacements: Vec<Replacement>,
-    /// The kinds of comments by which a test says what it prints.
+    /// Rules for source comments that specify a test's expected output.
     pub comments: Vec<CommentRule>,
-    /// How the text of these comments is compared.
+    /// How the output is compared with the text from those comments.
     pub comments_by: CompareBy,
     /// Patterns that standard output must and must not match.
     pub stdout: Patterns,
     /// Patterns that standard error must and must not match.
     pub stderr: Patterns,
-    /// True if the frontmatter of the sources defines which error a test must end with.
+    /// Whether test262 frontmatter in the source specifies the error that a test must throw.
     pub test262: bool,
     /// How a test reports that it was skipped.
     pub skip: SkipRule,
-    /// True if a test fails that leaves processes behind.
+    /// Whether a test fails when it leaves processes behind.
     pub leaks_fail: bool,
-    /// Patterns that find the reason of a failure.
+    /// Patterns that extract the reason for a failure from the output.
     pub reasons: Vec<String>,
-    /// True if standard output is TAP.
+    /// Whether standard output is TAP.
     pub is_tap: bool,
 }
 
 impl JudgeConfig {
-    /// Whether a test's source says how it must end.
+    /// Whether the expected result depends on the test's source.
     pub fn reads_source(&self) -> bool {
         self.test262 || !self.comments.is_empty()
     }
 }
 
-const FILES_HOLES: Allowed = &[
-    Hole::Shell,
-    Hole::File,
-    Hole::Name,
-    Hole::Flags,
-    Hole::Files,
-    Hole::Seed,
-    Hole::Root,
-    Hole::Suite,
-    Hole::Dir,
-    Hole::Build,
-    Hole::Port,
+const FILES_PLACEHOLDERS: Allowed = &[
+    Placeholder::Shell,
+    Placeholder::File,
+    Placeholder::Name,
+    Placeholder::Flags,
+    Placeholder::Files,
+    Placeholder::Seed,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
+    Placeholder::Port,
 ];
-const GTEST_HOLES: Allowed = &[
-    Hole::Program,
-    Hole::Shell,
-    Hole::Name,
-    Hole::Flags,
-    Hole::Seed,
-    Hole::Root,
-    Hole::Suite,
-    Hole::Dir,
-    Hole::Build,
-    Hole::Port,
+const GTEST_PLACEHOLDERS: Allowed = &[
+    Placeholder::Program,
+    Placeholder::Shell,
+    Placeholder::Name,
+    Placeholder::Flags,
+    Placeholder::Seed,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
+    Placeholder::Port,
 ];
-const LIST_HOLES: Allowed = &[
-    Hole::Shell,
-    Hole::Name,
-    Hole::Flags,
-    Hole::Seed,
-    Hole::Root,
-    Hole::Suite,
-    Hole::Dir,
-    Hole::Build,
-    Hole::Port,
+const LIST_PLACEHOLDERS: Allowed = &[
+    Placeholder::Shell,
+    Placeholder::Name,
+    Placeholder::Flags,
+    Placeholder::Seed,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
+    Placeholder::Port,
 ];
 /// Placeholders that have the same value for all tests of a suite.
-pub const SUITE_HOLES: Allowed = &[Hole::Shell, Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
-const SERVICE_HOLES: Allowed = &[
-    Hole::Shell,
-    Hole::Root,
-    Hole::Suite,
-    Hole::Dir,
-    Hole::Build,
-    Hole::Port,
+pub const SUITE_PLACEHOLDERS: Allowed = &[
+    Placeholder::Shell,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
 ];
-const PROGRAM_HOLES: Allowed = &[Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
-const EXPECTED_OF_FILES: Allowed = &[Hole::File, Hole::Name, Hole::Root, Hole::Suite, Hole::Dir];
-const EXPECTED_HOLES: Allowed = &[Hole::Name, Hole::Root, Hole::Suite, Hole::Dir];
+const SERVICE_PLACEHOLDERS: Allowed = &[
+    Placeholder::Shell,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
+    Placeholder::Port,
+];
+const PROGRAM_PLACEHOLDERS: Allowed = &[
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+    Placeholder::Build,
+];
+const EXPECTED_OF_FILES: Allowed = &[
+    Placeholder::File,
+    Placeholder::Name,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+];
+const EXPECTED_PLACEHOLDERS: Allowed = &[
+    Placeholder::Name,
+    Placeholder::Root,
+    Placeholder::Suite,
+    Placeholder::Dir,
+];
 
-/// The default time limit of a setup command.
+/// The default timeout for a setup command.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(300);
-/// The default command of suites of files.
+/// The default command for `files` suites.
 const FILE_COMMAND: &str = "{shell} {flags} {files} {file}";
 /// The default command of GoogleTest suites: runs one test (V8 9.2 `test/unittests/testcfg.py`).
 const GTEST_COMMAND: &str =
@@ -212,7 +236,8 @@ impl Config {
     /// Parses the text of a `suite.toml`.
     ///
     /// # Errors
-    /// The first mistake, with its position. For an unknown key or kind, the message lists the known ones.
+    /// Returns the first error, with its position. For an unknown key or kind, the message lists
+    /// the valid ones.
     pub fn read(path: &Path, text: &str) -> Result<Self, Diagnostic> {
         let raw = toml::from_str::<SuiteToml>(text)
             .map_err(|error| toml_problem(&error).located(path, text))?;
@@ -242,17 +267,18 @@ impl Config {
         Ok(Self { warnings, ..config })
     }
 
-    /// True if a file is one of the tests of a suite of files. The path is relative to their directory.
+    /// Whether this is a `files` suite and `path`, relative to the test directory, is one of its
+    /// tests.
     pub fn has_test_file(&self, path: &str) -> bool {
         matches!(&self.kind, CustomKind::Files { include, exclude, .. } if include.is_match(path) && !exclude.is_match(path))
     }
 
-    /// True if a command prints the tests as records.
+    /// Whether the list command prints records.
     pub fn has_records(&self) -> bool {
         matches!(self.kind, CustomKind::List { records: true, .. })
     }
 
-    /// True if a command uses the build's directory.
+    /// Whether any test or list command uses `{build}`.
     pub fn needs_build(&self) -> bool {
         let listing = match &self.kind {
             CustomKind::Files { .. } => None,
@@ -263,11 +289,11 @@ impl Config {
         std::iter::once(&self.command)
             .chain(of_overrides)
             .chain(listing)
-            .any(|template| template.has(Hole::Build))
+            .any(|template| template.has(Placeholder::Build))
     }
 }
 
-/// Returns the command of the suite's service and the number of its ports, if it has one.
+/// Returns the command and the port count of the suite's service, if it defines one.
 fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Problem> {
     let ports = raw.service_ports.as_ref();
     let Some(command) = &raw.service else {
@@ -281,19 +307,23 @@ fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Pro
         return Err(Problem::in_value(ports, message));
     }
     let ports = ports.map_or(1, |ports| *ports.get_ref());
-    Ok(Some((parse_command(text, command, SERVICE_HOLES)?, ports)))
+    Ok(Some((
+        parse_command(text, command, SERVICE_PLACEHOLDERS)?,
+        ports,
+    )))
 }
 
 fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
-    misplaced(&raw)?;
+    check_keys_apply(&raw)?;
     let service = service(text, &raw)?;
     let mut of_overrides = raw
         .overrides
         .iter()
         .flat_map(|table| &table.get_ref().replace);
-    // The judge of a record may supply what the defaults lack.
+    // A record's judge may supply keys that the defaults lack, so records are checked after
+    // merging.
     if !raw.has_records() {
-        contradictions(&raw.judge, of_overrides.next())?;
+        check_contradictions(&raw.judge, of_overrides.next())?;
     }
     let list_line = line_finder(text)(raw.list.as_ref().map_or(0, OneOrMany::start));
     let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
@@ -301,15 +331,19 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     let missing = |key: &str, kind: &str| {
         Problem::new(
             0,
-            format!("missing key `{key}`, which a suite of the kind {kind} needs"),
+            format!("missing key `{key}`, which is required for kind = \"{kind}\""),
         )
     };
-    let (allowed, default, expected_holes) = match raw.kind {
-        RawKind::Files => (FILES_HOLES, Some(FILE_COMMAND), EXPECTED_OF_FILES),
-        RawKind::Gtest => (GTEST_HOLES, Some(GTEST_COMMAND), EXPECTED_HOLES),
-        // Each record has its own command. This one only says that the program differs from test to test.
-        RawKind::List if records => (LIST_HOLES, Some("{flags}"), EXPECTED_OF_FILES),
-        RawKind::List => (LIST_HOLES, None, EXPECTED_HOLES),
+    let (allowed, default, expected_placeholders) = match raw.kind {
+        RawKind::Files => (FILES_PLACEHOLDERS, Some(FILE_COMMAND), EXPECTED_OF_FILES),
+        RawKind::Gtest => (
+            GTEST_PLACEHOLDERS,
+            Some(GTEST_COMMAND),
+            EXPECTED_PLACEHOLDERS,
+        ),
+        // Each record has its own command. This stand-in only marks the program as varying by test.
+        RawKind::List if records => (LIST_PLACEHOLDERS, Some("{flags}"), EXPECTED_OF_FILES),
+        RawKind::List => (LIST_PLACEHOLDERS, None, EXPECTED_PLACEHOLDERS),
     };
     let kind = match raw.kind {
         RawKind::Files => CustomKind::Files {
@@ -327,13 +361,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
                 .as_ref()
                 .ok_or_else(|| missing("program", "gtest"))?;
             CustomKind::GoogleTest {
-                program: parse_path(text, program, PROGRAM_HOLES)?,
+                program: parse_path(text, program, PROGRAM_PLACEHOLDERS)?,
             }
         }
         RawKind::List => {
             let list = raw.list.as_ref().ok_or_else(|| missing("list", "list"))?;
             CustomKind::List {
-                list: parse_command(text, list, SUITE_HOLES)?,
+                list: parse_command(text, list, SUITE_PLACEHOLDERS)?,
                 records,
             }
         }
@@ -350,13 +384,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         (None, None) => return Err(missing("command", "list")),
     };
     let key = match raw.kind {
-        RawKind::Files => Hole::File,
-        RawKind::Gtest | RawKind::List => Hole::Name,
+        RawKind::Files => Placeholder::File,
+        RawKind::Gtest | RawKind::List => Placeholder::Name,
     };
     let stdin = raw
         .stdin
         .as_ref()
-        .map(|path| parse_path(text, path, expected_holes));
+        .map(|path| parse_path(text, path, expected_placeholders));
     let stdin = stdin.transpose()?;
     if let Some(written) = &raw.command {
         check_names_test(written, &command, stdin.as_ref(), key)?;
@@ -390,7 +424,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     for (name, value) in &raw.env {
         check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
     }
-    let judge = judge(text, raw.judge, expected_holes)?;
+    let judge = judge(text, raw.judge, expected_placeholders)?;
     let overrides = raw
         .overrides
         .iter()
@@ -418,7 +452,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         setup: raw
             .setup
             .as_ref()
-            .map(|setup| parse_command(text, setup, SUITE_HOLES))
+            .map(|setup| parse_command(text, setup, SUITE_PLACEHOLDERS))
             .transpose()?,
         service,
         setup_timeout: raw
@@ -444,43 +478,44 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
 /// Checks that an environment variable can be set.
 ///
 /// # Errors
-/// The message for the user.
+/// Returns a message for the user if the name or the value is invalid.
 pub fn check_variable(name: &str, value: &str) -> Result<(), String> {
     if name.is_empty() || name.contains(['=', '\0']) || value.contains('\0') {
-        return Err("invalid name or value of an environment variable".into());
+        return Err("invalid environment variable name or value".into());
     }
     Ok(())
 }
 
-/// Returns the judge of a record, whose `own` keys replace those of the suite.
+/// Returns the judge of a record, whose `own` keys override the suite's.
 ///
 /// # Errors
-/// The message for a mistake in these keys.
+/// Returns a message for the user if the merged keys are invalid.
 pub fn judge_of_record(config: &Config, own: &toml::Table) -> Result<JudgeConfig, String> {
     let mut keys = config.judge_keys.clone();
     keys.extend(own.clone());
-    // Going through TOML makes these keys mean exactly what they do in the file.
+    // Round-trip through TOML so that the keys mean exactly what they do in a `suite.toml`.
     let text = keys.to_string();
     let raw = toml::from_str(&text).map_err(|error| toml_problem(&error).message)?;
-    contradictions(&raw, None)
+    check_contradictions(&raw, None)
         .and_then(|()| judge(&text, raw, EXPECTED_OF_FILES))
         .map_err(|problem| problem.message)
 }
 
-/// Checks that a command or its input differs from test to test. `key` is the placeholder that usually makes it so.
+/// Checks that the command or its standard input identifies the test. `key` is the placeholder that
+/// normally does so.
 fn check_names_test(
     written: &OneOrMany,
     command: &Template,
     stdin: Option<&Template>,
-    key: Hole,
+    key: Placeholder,
 ) -> Result<(), Problem> {
-    // The command of a suite of files may also find the file by the test's name.
-    let names_test = |it: &Template| it.has(key) || it.has(Hole::Name);
+    // The command of a `files` suite may also locate the file by the test's name.
+    let names_test = |template: &Template| template.has(key) || template.has(Placeholder::Name);
     if names_test(command) || stdin.is_some_and(names_test) {
         return Ok(());
     }
     let message = format!(
-        "the command lacks {{{}}}: all tests of the suite would be the same",
+        "the command lacks {{{}}}, so every test would run the same command",
         key.name()
     );
     Err(Problem::new(written.start(), message))
@@ -494,10 +529,10 @@ fn read_override(
     let raw = table.get_ref();
     let mut command = None;
     if let Some(written) = &raw.command {
-        let parsed = command.insert(parse_command(text, written, FILES_HOLES)?);
-        check_names_test(written, parsed, stdin, Hole::File)?;
+        let parsed = command.insert(parse_command(text, written, FILES_PLACEHOLDERS)?);
+        check_names_test(written, parsed, stdin, Placeholder::File)?;
     } else if raw.replace.is_empty() {
-        let message = "this table changes nothing: set `command` or `replace`";
+        let message = "this table has no effect: set `command` or `replace`";
         return Err(Problem::in_value(table, message));
     }
     Ok(Override {
@@ -508,9 +543,14 @@ fn read_override(
     })
 }
 
-/// Rejects keys that other keys leave without effect: the tests would be checked less than their author thinks.
-/// `of_override` is a replacement of an `[[override]]` table, if there is any.
-fn contradictions(judge: &RawJudge, of_override: Option<&RawReplacement>) -> Result<(), Problem> {
+/// Rejects keys that have no effect in combination with other keys, since the tests would be
+/// checked less strictly than their author intends.
+///
+/// `of_override` is any one replacement from the `[[override]]` tables.
+fn check_contradictions(
+    judge: &RawJudge,
+    of_override: Option<&RawReplacement>,
+) -> Result<(), Problem> {
     let refuse = |value: &Spanned<String>, message| Err(Problem::in_value(value, message));
     if judge.stream == RawStream::Both {
         let patterns = [&judge.stderr, &judge.stderr_not, &judge.skip_stderr];
@@ -530,9 +570,12 @@ fn contradictions(judge: &RawJudge, of_override: Option<&RawReplacement>) -> Res
     if let Some(file) = &judge.expected
         && judge.comment.iter().any(has_same_stream)
     {
-        return refuse(file, "comments already give the text of this stream");
+        return refuse(
+            file,
+            "the expected output of this stream is already specified by comments",
+        );
     }
-    let has_text = |it: &RawComment| it.stdout.is_some() || it.stderr.is_some();
+    let has_text = |rule: &RawComment| rule.stdout.is_some() || rule.stderr.is_some();
     if judge.expected.is_none()
         && !judge.comment.iter().any(has_text)
         && let Some(first) = judge.replace.first().or(of_override)
@@ -545,7 +588,7 @@ fn contradictions(judge: &RawJudge, of_override: Option<&RawReplacement>) -> Res
     Ok(())
 }
 
-/// Checks that an input is a path below the root.
+/// Checks that an input is a relative path inside the root.
 fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
     let path = Path::new(value.get_ref());
     let is_below = path
@@ -554,26 +597,26 @@ fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
     if !is_below || value.get_ref().is_empty() {
         return Err(Problem::in_value(
             value,
-            "inputs must be paths below the tree's root, relative to it",
+            "inputs must be relative paths inside the project root",
         ));
     }
     Ok(path.to_owned())
 }
 
-/// Rejects keys that have no meaning for the suite's kind.
-fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
+/// Rejects keys that do not apply to the suite's kind.
+fn check_keys_apply(raw: &SuiteToml) -> Result<(), Problem> {
     fn start<T>(value: Option<&Spanned<T>>) -> Option<usize> {
         value.map(|value| value.span().start)
     }
     let first = |value: &Option<OneOrMany>| value.as_ref().map(OneOrMany::start);
     let is_files = raw.kind == RawKind::Files;
-    let files = (is_files, "of the kind files");
+    let files = (is_files, "of kind \"files\"");
     let sources = (
         is_files || raw.has_records(),
-        "of the kind files, or with records",
+        "of kind \"files\" or with records",
     );
-    let gtest = (raw.kind == RawKind::Gtest, "of the kind gtest");
-    let list = (raw.kind == RawKind::List, "of the kind list");
+    let gtest = (raw.kind == RawKind::Gtest, "of kind \"gtest\"");
+    let list = (raw.kind == RawKind::List, "of kind \"list\"");
     let comment = raw.judge.comment.first().map(|table| &table.pattern);
     let keys = [
         ("files", first(&raw.files), files),
@@ -605,7 +648,7 @@ fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
     Ok(())
 }
 
-fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Problem> {
+fn judge(text: &str, raw: RawJudge, placeholders: Allowed) -> Result<JudgeConfig, Problem> {
     let (stream, streams) = match raw.stream {
         RawStream::Stdout => (Stream::Stdout, Streams::Pipes),
         RawStream::Stderr => (Stream::Stderr, Streams::Pipes),
@@ -626,7 +669,10 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
         }
         None => None,
         // The path need not contain a placeholder: all tests may have the same expected output.
-        Some(path) => Some((parse_path(text, path, holes)?, Compare { stream, by })),
+        Some(path) => Some((
+            parse_path(text, path, placeholders)?,
+            Compare { stream, by },
+        )),
     };
     let exit = raw
         .exit_code
@@ -668,7 +714,7 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
     })
 }
 
-/// Checks the exit code that stands for a skipped test. `exit` is how the other tests must end.
+/// Validates the exit code that marks a test as skipped. `exit` is the rule for passing tests.
 fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> {
     let problem = |message: &str| Problem::in_value(value, message);
     let code = u8::try_from(*value.get_ref())
@@ -681,7 +727,7 @@ fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> 
     }
 }
 
-/// Parses a command: a string that is split as by a shell, or a list of words.
+/// Parses a command, given either as a string with shell-style quoting or as a list of arguments.
 ///
 /// # Errors
 /// An unclosed quotation mark, an invalid placeholder, or an empty command.
@@ -708,12 +754,12 @@ pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<
     Template::read(text, &words, allowed)
 }
 
-/// Words that only a shell would act on.
+/// Shell operators, which have no special meaning here because commands do not run in a shell.
 const OPERATORS: [&str; 11] = [
     "|", "||", "&", "&&", ";", "<", ">", ">>", "2>", "2>&1", "|&",
 ];
 
-/// Returns a warning for each word of a command that only a shell would act on, with its position.
+/// Returns a warning, with its position, for each shell operator in a command.
 pub fn operators(text: &str, value: &OneOrMany) -> Vec<Problem> {
     let mut found = Vec::new();
     for item in &value.texts {
@@ -727,7 +773,7 @@ pub fn operators(text: &str, value: &OneOrMany) -> Vec<Problem> {
             .iter()
             .filter(|word| OPERATORS.contains(&word.as_str()))
         {
-            // In quotes, it is meant as a word.
+            // A quoted operator is meant as a literal argument.
             if whole.split_whitespace().any(|bare| bare == word) {
                 let message =
                     format!("'{word}' is passed as an argument: no shell runs the command");
@@ -754,7 +800,7 @@ pub fn parse_path(
     )
 }
 
-/// Parses regular expressions that must match, and others that must not.
+/// Parses the regular expressions that must match and those that must not.
 ///
 /// # Errors
 /// An invalid regular expression, with its position.
@@ -768,7 +814,7 @@ pub fn patterns(required: &OneOrMany, forbidden: &OneOrMany) -> Result<Patterns,
 /// Parses regular expressions.
 ///
 /// # Errors
-/// An invalid regular expression, or one that says nothing as it matches any text, with its position.
+/// A regular expression is invalid or matches any text. The error includes its position.
 pub fn expressions(value: &OneOrMany) -> Result<Vec<String>, Problem> {
     value.texts.iter().map(expression).collect()
 }
@@ -786,14 +832,16 @@ mod tests {
     #[test]
     fn missing_keys_have_defaults() {
         let files = read("kind = 'files'\nfiles = '*.js'\n").unwrap();
-        assert!(files.command.has(Hole::File) && !files.needs_build() && !files.variants);
+        assert!(files.command.has(Placeholder::File) && !files.needs_build() && !files.variants);
         assert_eq!(
             (files.timeout_factor, files.judge.exit),
             (1.0, ExitRule::Code(0))
         );
         let gtest = read("kind = 'gtest'\nprogram = '{build}/units'\n").unwrap();
         assert!(
-            gtest.command.has(Hole::Name) && gtest.command.has(Hole::Seed) && gtest.needs_build()
+            gtest.command.has(Placeholder::Name)
+                && gtest.command.has(Placeholder::Seed)
+                && gtest.needs_build()
         );
     }
 
@@ -867,7 +915,9 @@ mod tests {
             (judge.skip.exit_code, judge.skip.stdout, judge.leaks_fail),
             (Some(77), vec!["^SKIP".into()], true)
         );
-        assert!(setup.unwrap().has(Hole::Suite) && setup_timeout == Duration::from_millis(2500));
+        assert!(
+            setup.unwrap().has(Placeholder::Suite) && setup_timeout == Duration::from_millis(2500)
+        );
         for (text, start) in [
             (
                 "[judge]\nskip-exit-code = 0",
@@ -880,11 +930,11 @@ mod tests {
             // An empty pattern would skip every test that passes.
             (
                 "[judge]\nskip-stdout = ''",
-                "suite.toml:4:15: this pattern matches any text, even none",
+                "suite.toml:4:15: this pattern matches any output, even empty output",
             ),
             (
                 "[judge]\nstderr-not = ['a', '.*']",
-                "suite.toml:4:20: this pattern matches any text, even none",
+                "suite.toml:4:20: this pattern matches any output, even empty output",
             ),
             (
                 "[judge]\nskip-stdout = '('",

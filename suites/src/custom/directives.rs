@@ -1,4 +1,5 @@
-//! Directives in a test's source: comments that affect how the test runs. The suite defines how such a comment starts.
+//! Directives: comments in a test's source that affect how it runs, such as `// Flags: --a`. The
+//! suite configures the comment prefix.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ const KEYS: [&str; 5] = [
     "Exit-Code",
 ];
 
-/// The directives of one source.
+/// The directives found in one source file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CustomDirectives {
     /// Flags from all `Flags:` lines, in order.
@@ -29,25 +30,27 @@ pub struct CustomDirectives {
     pub exit_code: Option<i32>,
 }
 
-/// An invalid directive. The first field is its line.
+/// An invalid directive. The first field of each variant is the line number.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum DirectiveError {
-    /// The value of this directive is not text.
+    /// The directive's value is not valid UTF-8.
     #[error("line {0}: {1}: '{2}' is not UTF-8")]
     NotUtf8(usize, String, String),
-    /// The value of this directive cannot be split into words.
+    /// The directive's value cannot be split into arguments.
     #[error("line {0}: {1}: {2}")]
     Words(usize, String, #[source] shlex::SplitError),
-    /// A word should set a variable.
+    /// An environment variable is not of the form `NAME=value`.
     #[error("line {0}: '{1}' is not of the form NAME=value")]
     Variable(usize, String),
-    /// The value should be a number from 0 to 255.
+    /// The exit code is not a number from 0 to 255.
     #[error("line {0}: invalid exit code '{1}'")]
     ExitCode(usize, String),
 }
 
-/// Reads the directives of a source: lines that begin with the comment sign, possibly after blanks. The value of a
-/// directive is the rest of its line, split into words as by a shell.
+/// Parses the directives in a source file.
+///
+/// A directive is a line that starts with the `comment` prefix, after optional whitespace. Its
+/// value is the rest of the line, split into arguments with shell-style quoting.
 ///
 /// # Errors
 /// An invalid directive, with its line.

@@ -10,43 +10,45 @@ use super::config::{Config, CustomKind};
 use super::loader::{CustomOpening, FILE};
 use super::patterns::FilePatterns;
 use super::records::{RecordRef, Records};
-use super::template::{Hole, Template, Values};
+use super::template::{Placeholder, Template, Values};
 use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
 use crate::files::binary;
-use crate::files::binary::ListedBy;
+use crate::files::binary::ListingCommand;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::Source;
 use crate::kit::error::{ListError, OpenError};
 use crate::kit::options::Listings;
 
-/// The variable that tells a command which records are wanted: the beginnings of their names, one on each line.
+/// The environment variable that tells a list command which records are needed, as one name prefix
+/// per line.
 const PREFIXES_VARIABLE: &str = "FLOTILLA_TEST_PREFIXES";
-/// The most bytes in that variable. Windows allows 32 KiB.
+/// The maximum size of [`PREFIXES_VARIABLE`] in bytes. Windows allows 32 KiB.
 const MAX_PREFIXES: usize = 16 << 10;
-/// The most bytes of records.
+/// The maximum total size of the records in bytes.
 const MAX_RECORDS: usize = 256 << 20;
 
-/// The tests of a suite, and what else was found while listing them.
+/// The result of listing a suite's tests.
 #[derive(Debug, Default)]
 pub struct FoundTests {
-    /// The tests themselves.
+    /// The tests.
     pub listed: Vec<CustomTest>,
-    /// In GoogleTest suites: entries that skip the tests whose names disable them.
+    /// For GoogleTest suites, the entries that skip `DISABLED_` tests.
     pub disabled: Option<EntryFile>,
     /// The records of the tests, if they have any.
     pub records: Records,
-    /// True if tests may be missing that the user has not selected.
+    /// Whether the listing may omit tests that the user did not select.
     pub is_partial: bool,
     /// Warnings for the user.
     pub warnings: Vec<String>,
 }
 
 impl CustomOpening<'_> {
-    /// Returns the tests. A suite without tests is an error, because the user requested tests that are missing.
+    /// Lists the suite's tests. An empty suite is an error, because the user asked for tests that
+    /// are missing.
     ///
     /// # Errors
-    /// A program that fails to list its tests, two tests of the same name, or no tests at all.
+    /// The listing program fails, two tests have the same name, or there are no tests.
     pub fn find(&self, filter: &NameFilter) -> Result<FoundTests, OpenError> {
         match &self.config.kind {
             CustomKind::Files {
@@ -55,14 +57,15 @@ impl CustomOpening<'_> {
                 keep_extensions,
             } => self.files(include, exclude, *keep_extensions),
             CustomKind::GoogleTest { program } => {
-                // The binary is the program under test: if `--command-prefix` runs it elsewhere, it is also listed
-                // there. A `list` command only provides names, so it runs here.
+                // The binary is the program under test, so if `--command-prefix` runs it elsewhere,
+                // it must be listed there too. A `list` command only provides names, so it runs
+                // locally.
                 let mut command: Vec<OsString> =
                     self.run.prefix.iter().map(OsString::from).collect();
                 command.extend(self.words(program)?);
                 command.push("--gtest_list_tests".into());
-                let mut names = self.ask(command, |asked, listings| {
-                    asked.names(listings, binary::google_tests)
+                let mut names = self.run_list_command(command, |list_command, listings| {
+                    list_command.names(listings, binary::google_tests)
                 })?;
                 names.sort_unstable();
                 let mut found = self.named(names)?;
@@ -92,12 +95,12 @@ impl CustomOpening<'_> {
             CustomKind::List { list, records } => {
                 let command = self.words(list)?;
                 if *records {
-                    return self.ask(command, |asked, listings| {
-                        self.records(asked, listings, filter)
+                    return self.run_list_command(command, |list_command, listings| {
+                        self.records(list_command, listings, filter)
                     });
                 }
-                let names = self.ask(command, |asked, listings| {
-                    asked.names(listings, binary::lines)
+                let names = self.run_list_command(command, |list_command, listings| {
+                    list_command.names(listings, binary::lines)
                 })?;
                 self.named(names)
             }
@@ -107,7 +110,7 @@ impl CustomOpening<'_> {
     /// Runs a command that prints records.
     fn records(
         &self,
-        mut asked: ListedBy,
+        mut list_command: ListingCommand,
         listings: &Listings,
         filter: &NameFilter,
     ) -> Result<FoundTests, ListError> {
@@ -116,8 +119,8 @@ impl CustomOpening<'_> {
             prefixes.clear();
         }
         let is_partial = !prefixes.is_empty();
-        asked.env.insert(PREFIXES_VARIABLE.into(), prefixes);
-        let output = asked.output(listings, MAX_RECORDS)?;
+        list_command.env.insert(PREFIXES_VARIABLE.into(), prefixes);
+        let output = list_command.output(listings, MAX_RECORDS)?;
         if output.stdout.trim_ascii().is_empty() && !is_partial {
             return Err(ListError::Nothing(binary::printed(&output)));
         }
@@ -130,12 +133,13 @@ impl CustomOpening<'_> {
         })
     }
 
-    /// Returns the words of a listing command. Its program is found like the program of a test.
+    /// Expands a list command into its arguments. The program is resolved in the same way as a
+    /// test's program.
     fn words(&self, template: &Template) -> Result<Vec<OsString>, OpenError> {
         let (first, rest) = template.clone().split_first();
-        let nothing = |hole| self.no_value(hole);
+        let nothing = |placeholder| self.no_value(placeholder);
         let program = self.program(&first).map_err(nothing)?.into_path();
-        let program = program.ok_or_else(|| nothing(Hole::Shell))?;
+        let program = program.ok_or_else(|| nothing(Placeholder::Shell))?;
         let rest = rest.fill(&self.places).map_err(nothing)?;
         let root = self.places.root();
         Ok(std::iter::once(&program)
@@ -144,20 +148,21 @@ impl CustomOpening<'_> {
             .collect())
     }
 
-    /// Lets `run` run a command in the suite's environment, and names that command in its error.
-    fn ask<T>(
+    /// Calls `run` with a list command set up in the suite's environment, and adds the command line
+    /// to any error.
+    fn run_list_command<T>(
         &self,
         argv: Vec<OsString>,
-        run: impl FnOnce(ListedBy, &Listings) -> Result<T, ListError>,
+        run: impl FnOnce(ListingCommand, &Listings) -> Result<T, ListError>,
     ) -> Result<T, OpenError> {
         let Config { env, unset_env, .. } = &self.config;
         let command = shell_words::command_in(self.places.root(), env, unset_env, &argv);
-        let asked = ListedBy {
+        let list_command = ListingCommand {
             argv,
             env: env.clone(),
             unset: unset_env.clone(),
         };
-        run(asked, &self.run.options.listings).map_err(|source| OpenError::ListCommand {
+        run(list_command, &self.run.options.listings).map_err(|source| OpenError::ListCommand {
             suite: self.name.clone(),
             command: String::from_utf8_lossy(&command).into_owned(),
             source,
@@ -187,7 +192,8 @@ impl CustomOpening<'_> {
                 return;
             }
             if !include.is_match(path) {
-                // By its name, the link was to a directory, and all tests in that are missing.
+                // Judging by its name, the broken link pointed to a directory, whose tests are now
+                // missing.
                 if file.dangles && include.may_match_in(path) && !exclude.match_all_in(path) {
                     dangling.get_or_insert_with(|| path.to_owned());
                 }
@@ -212,7 +218,7 @@ impl CustomOpening<'_> {
             let dir = prefix.trim_end_matches('/');
             include.may_match_in(dir) && !exclude.match_all_in(dir)
         };
-        // Files with any extension may be tests: the suite's own patterns decide.
+        // Files with any extension may be tests, so leave the filtering to the suite's patterns.
         let rules = WalkRules {
             hidden_dirs: include.hidden_names().to_vec(),
             ..WalkRules::all_files()
@@ -225,28 +231,28 @@ impl CustomOpening<'_> {
             &mut found.warnings,
         )?;
         if let Some(link) = dangling {
-            return Err(self.refuse(format!("broken link {link}: exclude or repair it")));
+            return Err(self.refuse(format!("broken link {link}\nhelp: exclude or repair it")));
         }
         if let Some((name, one, other)) = twice {
             return Err(self.refuse(format!(
-                "{one} and {other} would both be the test '{name}': exclude one of them, or set keep-extensions"
+                "{one} and {other} would both be the test '{name}'\nhelp: exclude one of them, or set keep-extensions"
             )));
         }
         if let Some(first) = unnamed {
             return Err(self.refuse(format!(
-                "the name of {first} is not UTF-8: exclude or rename it"
+                "the name of {first} is not UTF-8\nhelp: exclude or rename it"
             )));
         }
         if found.listed.is_empty() {
             return Err(self.refuse(format!(
-                "no tests among the files in {}",
+                "no test files found in {}",
                 self.test_dir.path().display()
             )));
         }
         Ok(found)
     }
 
-    /// Makes tests that have a name but no file.
+    /// Creates tests that have a name but no file.
     fn named(&self, names: Vec<String>) -> Result<FoundTests, OpenError> {
         let mut seen = std::collections::HashSet::new();
         if let Some(name) = names.iter().find(|name| !seen.insert(name.as_str())) {
@@ -265,7 +271,7 @@ impl CustomOpening<'_> {
     }
 }
 
-/// Removes the extension of the path's file. In a file name that begins with a dot, that dot does not start an
+/// Removes the file extension from a path. A leading dot in the file name does not start an
 /// extension.
 pub fn stem(path: &str) -> &str {
     let file = path.rfind('/').map_or(0, |slash| slash + 1);
@@ -284,16 +290,16 @@ pub struct CustomTest {
     pub file: Option<Arg>,
     /// The source that `--cat` shows.
     pub source: Source,
-    /// The test's records, one for each variant, in suites that have records.
+    /// The test's records, one per variant. Empty unless the suite uses records.
     pub records: Vec<RecordRef>,
 }
 
-/// GoogleTest does not run tests and cases whose names begin like this.
+/// By default, GoogleTest does not run tests or test suites whose names have this prefix.
 const DISABLED: &str = "DISABLED_";
-/// The option that makes GoogleTest run them.
+/// The option that makes GoogleTest run disabled tests.
 pub const RUN_DISABLED: &str = "--gtest_also_run_disabled_tests";
 
-/// True if GoogleTest runs this test only with [`RUN_DISABLED`].
+/// Whether GoogleTest runs this test only with [`RUN_DISABLED`].
 pub fn is_disabled(name: &str) -> bool {
     name.split(['.', '/'])
         .any(|part| part.starts_with(DISABLED))

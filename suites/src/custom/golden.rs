@@ -1,5 +1,5 @@
-//! The rules of a `suite.toml` for tests that are compared with a text: replacements in their output, and comments in their
-//! source that give the text, such as `// expect: 3`.
+//! The `suite.toml` rules for tests with expected output: replacements that normalise the output,
+//! and source comments that specify it, such as `// expect: 3`.
 
 use flotilla_messages::{InlineOutput, Replacement, with_bytes_shown};
 use regex::{Captures, Regex};
@@ -9,10 +9,10 @@ use super::keys::{RawComment, RawReplacement};
 use super::patterns::expression;
 use crate::syntax::python::Problem;
 
-/// The name that stands for a comment's line number in the text that it expects.
+/// The pseudo-group (`$line`) that expands to the comment's line number.
 const LINE: &str = "line";
 
-/// A kind of comment by which a test says what it prints.
+/// A rule for source comments that specify a test's expected output.
 #[derive(Clone, Debug)]
 pub struct CommentRule {
     regex: Regex,
@@ -21,27 +21,28 @@ pub struct CommentRule {
     exit_code: Option<u8>,
 }
 
-/// What the comments of one test expect.
+/// The expectations specified by one test's comments.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Announced {
-    /// The text of each stream that any rule is about, even if no comment of this test is.
+pub struct CommentExpectations {
+    /// The expected text of each stream that some rule covers, even if this test has no matching
+    /// comment.
     pub output: InlineOutput,
-    /// The exit code, if a comment gives one.
+    /// The expected exit code, if a comment specifies one.
     pub exit_code: Option<u8>,
 }
 
-/// Why the comments of a test cannot be followed. The field is the line.
+/// An invalid expectation comment. The field is the line number.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommentError {
     /// Two comments contradict each other.
-    #[error("line {0}: this comment expects another exit code than an earlier one")]
+    #[error("line {0}: this comment expects a different exit code than an earlier one")]
     ExitCode(usize),
-    /// A comment is not text.
+    /// A comment is not valid UTF-8.
     #[error("line {0}: the expected output is not UTF-8")]
     NotUtf8(usize),
 }
 
-/// A text that refers to the groups of a pattern, in the syntax of [`Captures::expand`].
+/// A string that refers to a pattern's capture groups, in the syntax of [`Captures::expand`].
 #[derive(Clone, Debug)]
 struct Expansion(Vec<Piece>);
 
@@ -53,7 +54,8 @@ enum Piece {
 }
 
 impl Expansion {
-    /// Parses a text. The library would take an unknown group for an empty one, and so hide a mistake such as `$1st`.
+    /// Parses an expansion and rejects unknown groups. The regex crate would treat them as empty,
+    /// which hides mistakes such as `$1st`.
     fn read(text: &Spanned<String>, regex: &Regex) -> Result<Self, Problem> {
         let mut pieces = Vec::new();
         let mut rest = text.get_ref().as_str();
@@ -77,7 +79,8 @@ impl Expansion {
         Ok(Self(pieces))
     }
 
-    /// Adds the text for one comment to `expected`, as a line, and its number to the `origins` of the lines.
+    /// Appends the expansion for one comment to `expected` as a line, and records the comment's
+    /// line number in `origins`.
     fn add_line(
         &self,
         found: &Captures<'_>,
@@ -126,10 +129,10 @@ fn compile(pattern: &Spanned<String>) -> Result<Regex, Problem> {
     Regex::new(&expression(pattern)?).map_err(|error| Problem::in_value(pattern, error.to_string()))
 }
 
-/// Checks the tables of `replace`.
+/// Validates the `replace` tables.
 ///
 /// # Errors
-/// An invalid pattern, or a group that it does not have.
+/// A pattern is invalid, or a replacement refers to a group that does not exist.
 pub fn replacements(tables: &[RawReplacement]) -> Result<Vec<Replacement>, Problem> {
     let mut replacements = Vec::new();
     for RawReplacement { pattern, with } in tables {
@@ -146,13 +149,14 @@ pub fn replacements(tables: &[RawReplacement]) -> Result<Vec<Replacement>, Probl
 }
 
 impl CommentRule {
-    /// Checks a table `[[judge.comment]]`.
+    /// Validates a `[[judge.comment]]` table.
     ///
     /// # Errors
-    /// An invalid pattern, a group that it does not have, or a table that expects nothing.
+    /// The pattern is invalid, a referenced group does not exist, or the table expects nothing.
     pub fn read(table: &RawComment) -> Result<Self, Problem> {
         if table.stdout.is_none() && table.stderr.is_none() && table.exit_code.is_none() {
-            let message = "such a comment expects nothing: set `stdout`, `stderr` or `exit-code`";
+            let message =
+                "this comment rule expects nothing: set `stdout`, `stderr` or `exit-code`";
             return Err(Problem::in_value(&table.pattern, message));
         }
         let regex = compile(&table.pattern)?;
@@ -166,7 +170,7 @@ impl CommentRule {
     }
 }
 
-impl Announced {
+impl CommentExpectations {
     /// Reads the comments of a test's source.
     ///
     /// # Errors
@@ -180,7 +184,7 @@ impl Announced {
             let line = with_bytes_shown(bytes.strip_suffix(b"\r").unwrap_or(bytes));
             let Some((rule, found)) = rules
                 .iter()
-                .find_map(|it| Some((it, it.regex.captures(&line)?)))
+                .find_map(|rule| Some((rule, rule.regex.captures(&line)?)))
             else {
                 continue;
             };
@@ -230,7 +234,7 @@ mod tests {
     #[test]
     fn comments_give_the_lines_of_both_streams_and_the_exit_code() {
         let source = b"a // expect: $1 // error: no\r\n\nb // error: bug\n// expect: 2";
-        let found = Announced::read(source, &rules(&[OUTPUT, ERROR])).unwrap();
+        let found = CommentExpectations::read(source, &rules(&[OUTPUT, ERROR])).unwrap();
         assert_eq!(found.output.stdout.unwrap(), "$1 // error: no\n2\n");
         assert_eq!(found.output.stderr.unwrap(), "3: bugs $\n");
         assert_eq!(found.exit_code, Some(65));
@@ -238,14 +242,14 @@ mod tests {
 
     #[test]
     fn a_test_without_comments_must_print_nothing_on_the_streams_of_the_rules() {
-        let found = Announced::read(b"a", &rules(&[OUTPUT])).unwrap();
+        let found = CommentExpectations::read(b"a", &rules(&[OUTPUT])).unwrap();
         assert_eq!(found.output.stdout.unwrap(), "");
         assert_eq!(found.output.stderr, None);
     }
 
     #[test]
     fn comments_that_cannot_be_followed_are_refused_with_their_line() {
-        let read = |source| Announced::read(source, &rules(&[ERROR, HALT]));
+        let read = |source| CommentExpectations::read(source, &rules(&[ERROR, HALT]));
         assert_eq!(
             read(b"// halt\n// error: a"),
             Err(CommentError::ExitCode(2))

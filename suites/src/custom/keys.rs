@@ -1,5 +1,5 @@
-//! The keys of a `suite.toml` and of a test record, as they are written. The comments are the descriptions in their JSON
-//! schemas.
+//! The raw, unvalidated keys of a `suite.toml` and of a test record. The doc comments here become
+//! the descriptions in the JSON schemas.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use toml::Spanned;
 
 use crate::expectations::table::{Expect, OneOrMany};
 
-/// A suite of tests for `runner`. `runner help suites` has examples.
+/// A test suite for `runner`. See `runner help suites` for examples.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -25,7 +25,7 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub exclude: Option<OneOrMany>,
-    /// For kind = "files": whether the names of tests keep the file's extension.
+    /// For kind = "files": whether test names keep the file extension.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub keep_extensions: Option<Spanned<bool>>,
@@ -37,7 +37,8 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub list: Option<OneOrMany>,
-    /// For kind = "list": whether that command prints a JSON record for each test, instead of only its name.
+    /// For kind = "list": whether that command prints a JSON record for each test, instead of only
+    /// its name.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub records: Option<Spanned<bool>>,
@@ -45,14 +46,15 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub command: Option<OneOrMany>,
-    /// The file that is a test's standard input, such as `{dir}/{name}.in`. A test without that file gets no input.
+    /// The file to use as a test's standard input, such as `{dir}/{name}.in`. If the file does not
+    /// exist, the test has no input.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub stdin: Option<Spanned<String>>,
-    /// Whether each test runs in an empty directory of its own, instead of the root.
+    /// Whether to run each test in its own empty directory instead of the root.
     #[serde(default)]
     pub fresh_dir: bool,
-    /// The directory of the tests, relative to the suite's.
+    /// The directory that contains the tests, relative to the suite's directory.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub dir: Option<Spanned<String>>,
@@ -66,11 +68,11 @@ pub struct SuiteToml {
     /// Environment variables to remove.
     #[serde(default)]
     pub unset_env: Vec<String>,
-    /// Time limit of each test, in seconds. Neither factors nor --timeout change it.
+    /// The timeout for each test, in seconds. Not affected by timeout factors or --timeout.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub timeout: Option<Spanned<f64>>,
-    /// Factor on the time limit of tests; greater than 0 [default: 1].
+    /// A multiplier for the test timeout; must be greater than 0 [default: 1].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub timeout_factor: Option<Spanned<f64>>,
@@ -78,7 +80,8 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub setup: Option<OneOrMany>,
-    /// A server that runs on each machine while the tests do. It must listen on 127.0.0.1 at `{port}`.
+    /// A server that runs on each machine for the duration of the tests. It must listen on
+    /// 127.0.0.1 at `{port}`.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub service: Option<OneOrMany>,
@@ -86,29 +89,29 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "usize"))]
     pub service_ports: Option<Spanned<usize>>,
-    /// Time limit of each setup command and for the start of the service, in seconds [default: 300].
+    /// The timeout for each setup command and for starting the service, in seconds [default: 300].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub setup_timeout: Option<Spanned<f64>>,
     /// Whether tests run in all selected variants, with their flags in `{flags}`.
     #[serde(default)]
     pub variants: bool,
-    /// Further files and directories that tests need, relative to the root.
+    /// Additional files and directories that the tests need, relative to the root.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub inputs: Vec<Spanned<String>>,
-    /// For kind = "files": the start of comments that can be directives, such as `//`.
+    /// For kind = "files": the comment prefix that introduces directives, such as `//`.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub directives: Option<Spanned<String>>,
     /// How the outcome of a test is judged.
     #[serde(default)]
     pub judge: RawJudge,
-    /// Expectations and settings of single tests.
+    /// Expectations and settings for individual tests.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<Expect>"))]
     pub expect: Vec<Spanned<Expect>>,
-    /// For kind = "files": another command or further replacements for some tests.
+    /// For kind = "files": a different command or additional replacements for some tests.
     #[serde(default, rename = "override")]
     #[cfg_attr(test, schemars(with = "Vec<RawOverride>"))]
     pub overrides: Vec<Spanned<RawOverride>>,
@@ -123,40 +126,43 @@ impl SuiteToml {
     }
 }
 
-/// One test, as a line of JSON. Paths are absolute or relative to the root. The values of the `suite.toml` are the defaults.
+/// One test, as a line of JSON. Paths are absolute or relative to the root. Defaults come from the
+/// `suite.toml`.
 #[derive(Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, expecting = "a JSON object")]
 pub struct Record {
     /// The test's name within the suite.
     pub name: String,
-    /// The program and its arguments. `{shell}` as the program is the engine, and the argument `{flags}` stands for its flags.
+    /// The program and its arguments. The program `{shell}` expands to the engine, and the argument
+    /// `{flags}` to its flags.
     pub command: Vec<String>,
-    /// The variant. Records with the same name must differ in this.
+    /// The variant. Records with the same name must have different variants.
     pub variant: Option<String>,
-    /// The test's source.
+    /// The test's source file.
     pub file: Option<String>,
     /// Environment variables, in addition to those of the suite.
     #[serde(default)]
     pub env: BTreeMap<String, String>,
     /// The working directory [default: the root].
     pub cwd: Option<String>,
-    /// The file that is the test's standard input.
+    /// The file to use as the test's standard input.
     pub stdin: Option<String>,
-    /// The timeout in seconds. Neither factors nor --timeout change it.
+    /// The timeout in seconds. Not affected by timeout factors or --timeout.
     pub timeout: Option<f64>,
-    /// The expected outcomes and marks, such as FAIL, SKIP or SLOW [default: PASS].
+    /// The expected outcomes and modifiers, such as FAIL, SKIP or SLOW [default: PASS].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub outcomes: Listed<String>,
     /// The reason for these outcomes.
     pub reason: Option<String>,
-    /// The group. Tests of a group never run at the same time, on any machine.
+    /// The test group. Tests in the same group never run concurrently, even on different machines.
     pub group: Option<String>,
-    /// Further files and directories that the test needs on other machines.
+    /// Additional files and directories that the test needs on other machines.
     #[serde(default)]
     pub inputs: Vec<String>,
-    /// Keys of `[judge]`, or a list of such objects. With a list, the test passes if it meets any one of them.
+    /// An object with keys of `[judge]`, or a list of such objects. With a list, the test passes if
+    /// it satisfies any of them.
     #[serde(default = "one_empty_table")]
     #[cfg_attr(test, schemars(with = "tests::Judges"))]
     pub judge: Listed<toml::Table>,
@@ -182,23 +188,24 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Listed<T> {
     }
 }
 
-/// Another command or further replacements for some tests.
+/// A different command or additional replacements for some tests.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct RawOverride {
-    /// Patterns of the files of these tests, relative to `dir`.
+    /// Patterns that select these tests by file, relative to `dir`.
     pub files: OneOrMany,
-    /// The command that runs one of them. The last table that matches a test counts.
+    /// The command that runs each of these tests. If several tables match a test, the last one
+    /// wins.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub command: Option<OneOrMany>,
-    /// Replacements that follow those of `[judge]`.
+    /// Replacements to apply after those in `[judge]`.
     #[serde(default)]
     pub replace: Vec<RawReplacement>,
 }
 
-/// What is replaced in the output before it is compared.
+/// A replacement to apply to the output before it is compared.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -206,28 +213,31 @@ pub struct RawReplacement {
     /// A regular expression.
     #[cfg_attr(test, schemars(with = "String"))]
     pub pattern: Spanned<String>,
-    /// The text for each match, in which `$1` or `${name}` is a group, and `$$` a dollar sign.
+    /// The replacement text. `$1` or `${name}` expands to a capture group, and `$$` to a dollar
+    /// sign.
     #[cfg_attr(test, schemars(with = "String"))]
     pub with: Spanned<String>,
 }
 
-/// A kind of comment by which a test says what it prints.
+/// A rule for source comments that specify a test's expected output.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct RawComment {
-    /// A regular expression for a line of the test's source. The first table that matches a line counts.
+    /// A regular expression to match against each line of the test's source. If several tables
+    /// match a line, the first one wins.
     #[cfg_attr(test, schemars(with = "String"))]
     pub pattern: Spanned<String>,
-    /// The line that standard output must have for each such comment. `$1` is a group, `$line` the comment's line number.
+    /// The line expected on standard output for each matching comment. `$1` expands to a capture
+    /// group, and `$line` to the comment's line number.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub stdout: Option<Spanned<String>>,
-    /// The same for standard error.
+    /// Like `stdout`, but for standard error.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub stderr: Option<Spanned<String>>,
-    /// The exit code of a test that has such a comment.
+    /// The expected exit code of a test that contains a matching comment.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "u8"))]
     pub exit_code: Option<u8>,
@@ -251,23 +261,25 @@ pub enum RawKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct RawJudge {
-    /// The exit code of passing tests: a number, `failure` (any but 0), `abort`, `crash` or `any` [default: 0].
+    /// The exit code of passing tests: a number, `failure` (any but 0), `abort`, `crash` or `any`
+    /// [default: 0].
     #[cfg_attr(test, schemars(with = "RawExit"))]
     pub exit_code: Option<RawExit>,
-    /// What an abort is: a crash, or the way in which the engine fails [default: crash, except in the trees of V8 and
-    /// Node.js].
+    /// Whether to treat an abort as a crash or as an ordinary failure [default: crash, except in V8
+    /// and Node.js checkouts].
     #[cfg_attr(test, schemars(with = "RawAbort"))]
     pub abort: Option<RawAbort>,
     /// The file with the expected output, such as `{dir}/{name}.out`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub expected: Option<Spanned<String>>,
-    /// How to compare the output with the file of `expected`, or with comments [default: lines].
+    /// How to compare the output with the `expected` file or with comments [default: lines].
     pub compare: RawCompare,
-    /// Which stream to compare with the file of `expected`. With `both`, all output is standard output [default: stdout].
+    /// Which stream to compare with the `expected` file. With `both`, all output is treated as
+    /// standard output [default: stdout].
     pub stream: RawStream,
-    /// What is replaced in the output before it is compared, in this order.
+    /// Replacements to apply to the output, in order, before it is compared.
     pub replace: Vec<RawReplacement>,
-    /// For tests with a file: the kinds of comments by which a test says what it prints.
+    /// For tests with a file: rules for source comments that specify the expected output.
     pub comment: Vec<RawComment>,
     /// Regular expressions that standard output must match.
     pub stdout: OneOrMany,
@@ -277,18 +289,18 @@ pub struct RawJudge {
     pub stderr: OneOrMany,
     /// Regular expressions that standard error must not match.
     pub stderr_not: OneOrMany,
-    /// For tests with a file: whether they have the frontmatter of test262.
+    /// For tests with a file: whether the file has test262 frontmatter.
     #[cfg_attr(test, schemars(with = "bool"))]
     pub test262: Option<Spanned<bool>>,
-    /// Tests with this exit code count as skipped.
+    /// Treat tests that exit with this code as skipped.
     #[cfg_attr(test, schemars(with = "u8"))]
     pub skip_exit_code: Option<Spanned<i64>>,
-    /// Tests whose standard output matches any of these regular expressions count as skipped.
+    /// Treat tests as skipped if their standard output matches any of these regular expressions.
     pub skip_stdout: OneOrMany,
-    /// Tests whose standard error matches any of these regular expressions count as skipped.
+    /// Treat tests as skipped if their standard error matches any of these regular expressions.
     pub skip_stderr: OneOrMany,
-    /// Regular expressions that find the reason of a failure in the output, with the groups `message`, `file` and
-    /// `line`. They change no verdict.
+    /// Regular expressions that extract the reason for a failure from the output, using the groups
+    /// `message`, `file` and `line`. They do not affect the result.
     pub reasons: OneOrMany,
     /// What happens if a test leaves processes behind [default: report].
     pub leak: RawLeak,
@@ -306,7 +318,7 @@ pub enum RawSubtests {
     Tap,
 }
 
-/// An exit code, or a word for a rule.
+/// An exit code, or the name of an exit rule.
 #[derive(Clone, Copy)]
 pub struct RawExit(pub ExitRule);
 
@@ -355,14 +367,14 @@ impl schemars::JsonSchema for RawExit {
     }
 }
 
-/// What it means if a test aborts.
+/// How to treat a test that aborts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RawAbort {
-    /// The engine has crashed.
+    /// As an engine crash.
     Crash,
-    /// The test has failed, as with an exit code. With the report of a sanitizer or of an assertion, it is still a crash.
+    /// As an ordinary failure. An abort with a sanitizer or assertion report is still a crash.
     Fail,
 }
 
@@ -371,12 +383,12 @@ pub enum RawAbort {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RawCompare {
-    /// Ignores trailing blanks, kinds of line endings and empty lines at the end.
+    /// Line by line, ignoring trailing whitespace, line ending style and trailing empty lines.
     #[default]
     Lines,
     /// Byte by byte.
     Exact,
-    /// The file has `CHECK` lines, as for LLVM's FileCheck.
+    /// The file contains `CHECK` lines, as in LLVM's FileCheck.
     Filecheck,
 }
 
@@ -399,7 +411,7 @@ pub enum RawStream {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RawLeak {
-    /// Processes that a test leaves behind are reported.
+    /// The leaked processes are reported.
     #[default]
     Report,
     /// The test fails as well.

@@ -1,4 +1,4 @@
-//! Recognizes and opens a custom suite: finds its program and its tests, and reads its
+//! Recognizes and opens a custom suite: resolves its program, lists its tests and reads its
 //! expectations.
 
 use std::path::{Path, PathBuf};
@@ -9,33 +9,33 @@ use flotilla_messages::{Arg, Program, Service, SetupCommand, with_bytes_shown};
 use flotilla_os::{PathExt, ReadRoot, is_absent};
 
 use super::binary::BinarySuite;
-use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
+use super::config::{Config, CustomKind, SUITE_PLACEHOLDERS, parse_command};
 use super::find::{FoundTests, stem};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
-use super::template::{Hole, SuitePlaces, Template, no_value_message};
+use super::template::{Placeholder, SuiteValues, Template, no_value_message};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
 use crate::files::select::{NameFilter, Pattern};
 use crate::files::{entries, read};
 use crate::kind::{
-    Candidate, Loader, Open, Opened, Opening, RunFacts, Typed, VariantChoice, program_at,
+    Candidate, Loader, Open, OpenContext, Opened, RunFacts, TypedPath, VariantChoice, program_at,
 };
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::Place;
 use crate::kit::{text_arg, unique};
 use crate::syntax::python::Problem;
 
-/// Opens directories that have a `suite.toml` as suites, in any layout.
+/// Opens any directory that contains a `suite.toml` as a suite, regardless of the tree's layout.
 #[derive(Debug)]
 pub struct CustomLoader {
     /// The facts that all tests of the run share.
     run: Arc<RunFacts>,
-    /// The suites of `--gtest`.
+    /// The suites specified with `--gtest`.
     binaries: Vec<BinarySuite>,
 }
 
 impl CustomLoader {
-    /// Creates the loader of a run.
+    /// Creates the loader for a run.
     pub fn new(run: Arc<RunFacts>) -> Self {
         let paths = run.options.suites.gtest.iter();
         let binaries =
@@ -43,7 +43,7 @@ impl CustomLoader {
         Self { run, binaries }
     }
 
-    /// Returns the names of the suites of `--gtest`.
+    /// Returns the names of the suites specified with `--gtest`.
     pub fn binary_names(&self) -> Vec<String> {
         let binaries = self.binaries.iter();
         binaries.map(|binary| binary.name.clone()).collect()
@@ -54,7 +54,8 @@ impl CustomLoader {
     }
 }
 
-/// Returns whether a file is among the tests of the custom suite in `dir`, if that is one. Neither path has links.
+/// Returns whether `dir` is a custom suite and `file` is one of its tests. Both paths must be free
+/// of symbolic links.
 pub fn has_test_file(dir: &Path, file: &Path) -> bool {
     let Ok((config, _)) = config(&ReadRoot::default(), dir) else {
         return false;
@@ -65,7 +66,8 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
         .is_some_and(|inside| config.has_test_file(inside))
 }
 
-/// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
+/// Returns the files under `tests` whose path is `name`, with or without an extension. Paths are
+/// relative to `tests`.
 fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
     let dir = Path::new(name).parent().unwrap_or(Path::new(""));
     let files = entries(tests, dir).filter_map(|entry| {
@@ -86,11 +88,11 @@ impl Loader for CustomLoader {
         &self,
         dir: &Path,
         _: &str,
-        Typed {
+        TypedPath {
             path,
             inside,
             is_name,
-        }: Typed<'_>,
+        }: TypedPath<'_>,
     ) -> Option<Pattern> {
         if inside.is_empty() {
             return Some(Pattern::All);
@@ -103,12 +105,13 @@ impl Loader for CustomLoader {
             CustomKind::Files {
                 keep_extensions, ..
             } => keep_extensions,
-            // Records are usually named after their files too. But their names need not be paths.
+            // Records are usually named after their files too, but their names need not be paths.
             CustomKind::List { records: true, .. } if !is_name => false,
             _ => return None,
         };
         let tests = normalize(&dir.join(&config.dir));
-        // A test's name may be the path of a directory, or of another test.
+        // A test's name may coincide with the path of a directory or of another test. The name
+        // takes precedence.
         let has_name = |file: String| {
             let name = if keep_extensions { &file } else { stem(&file) };
             name == inside && config.has_test_file(&file)
@@ -141,7 +144,7 @@ impl Loader for CustomLoader {
         Ok(Candidate {
             name: name.to_owned(),
             needs_build: config.needs_build(),
-            also: None,
+            forced_variant: None,
             open: Box::new(CustomOpening::new(
                 &self.run,
                 name,
@@ -154,7 +157,8 @@ impl Loader for CustomLoader {
     }
 }
 
-/// Returns whether a directory has a [`FILE`]. One that cannot be read counts: opening the suite reports the error.
+/// Returns whether a directory contains a [`FILE`]. An unreadable file qualifies, so that opening
+/// the suite reports the error.
 pub fn is_suite(dir: &Path, _name: &str) -> bool {
     dir.join(FILE).symlink_metadata().is_ok()
 }
@@ -162,14 +166,14 @@ pub fn is_suite(dir: &Path, _name: &str) -> bool {
 /// The file that makes a directory a custom suite.
 pub const FILE: &str = "suite.toml";
 
-/// Returns whether a directory has a [`FILE`], in the sense of [`is_there`].
+/// Returns whether a directory contains a [`FILE`], as determined by [`may_exist`].
 pub fn has_file(dir: &Path) -> bool {
-    is_there(&dir.join(FILE))
+    may_exist(&dir.join(FILE))
 }
 
-/// Returns whether a file exists. One that cannot be seen counts too, as does one that is not a readable file: reading it
-/// will report the error.
-pub fn is_there(file: &Path) -> bool {
+/// Returns false only if a file is known not to exist. An inaccessible path, or one that is not a
+/// readable file, is treated as existing so that reading it reports the error.
+pub fn may_exist(file: &Path) -> bool {
     !file
         .symlink_metadata()
         .is_err_and(|error| is_absent(&error))
@@ -188,12 +192,13 @@ pub struct CustomOpening<'a> {
     /// The suite's `suite.toml`.
     pub config: Config,
     /// The values of placeholders.
-    pub places: SuitePlaces,
+    pub places: SuiteValues,
     /// The text of the `suite.toml`.
     text: String,
-    /// False for a binary that is a suite by itself: its directory is that of a build.
+    /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not: it is
+    /// in a build directory.
     has_directory: bool,
-    /// The tests, if they were listed before the suite is opened.
+    /// The tests, if they were listed before the suite was opened.
     found: Option<FoundTests>,
 }
 
@@ -209,11 +214,11 @@ impl<'a> CustomOpening<'a> {
         let below = |path: &Path| Arg::below(root, &normalize(path));
         let dir = Place::new(root, dir);
         let test_dir = Place::new(root, &dir.join(&config.dir));
-        let places = SuitePlaces {
+        let places = SuiteValues {
             root: root.clone(),
             suite: below(dir.path()),
             dir: below(test_dir.path()),
-            build: run.build_of_suites().as_deref().map(below),
+            build: run.custom_build_dir().as_deref().map(below),
             shell: run.engine().into_path(),
             program: None,
         };
@@ -230,7 +235,7 @@ impl<'a> CustomOpening<'a> {
         }
     }
 
-    /// Returns the error for a `suite.toml` that does not fit the tree.
+    /// Returns the error for a `suite.toml` that is inconsistent with the files in the tree.
     pub fn refuse(&self, reason: String) -> OpenError {
         OpenError::Suite {
             file: self.file(),
@@ -239,23 +244,23 @@ impl<'a> CustomOpening<'a> {
     }
 
     /// Returns the error for a placeholder without a value.
-    pub fn no_value(&self, hole: Hole) -> OpenError {
-        self.refuse(no_value_message(hole))
+    pub fn no_value(&self, placeholder: Placeholder) -> OpenError {
+        self.refuse(no_value_message(placeholder))
     }
 
-    /// Returns the path of the `suite.toml`, as messages show it.
+    /// Returns the path of the `suite.toml` for use in messages.
     fn file(&self) -> PathBuf {
         self.run.relative(&self.dir.join(FILE)).into()
     }
 
-    /// Returns the program for the first word of a command: the engine, a path, or a name that is looked up in PATH.
+    /// Resolves the program of a command: the engine, a path, or a name to look up in PATH.
     ///
     /// # Errors
     /// A placeholder without a value.
-    pub(crate) fn program(&self, word: &Template) -> Result<Program, Hole> {
+    pub(crate) fn program(&self, word: &Template) -> Result<Program, Placeholder> {
         let root = self.run.root();
         match (word.only(), word.text()) {
-            (Some(Hole::Shell), _) => return Ok(self.run.engine()),
+            (Some(Placeholder::Shell), _) => return Ok(self.run.engine()),
             (_, Some(text)) => return Ok(program_named(root, text)),
             _ => {}
         }
@@ -271,7 +276,7 @@ impl<'a> CustomOpening<'a> {
     }
 }
 
-/// Returns the program at a path, or the one in PATH for a name without a directory.
+/// Resolves a program given as a path, or looks it up in PATH if it is a bare name.
 pub fn program_named(root: &Path, text: &str) -> Program {
     if text.contains(std::path::is_separator) {
         program_at(root, text.as_ref())
@@ -280,7 +285,7 @@ pub fn program_named(root: &Path, text: &str) -> Program {
     }
 }
 
-/// Reads a suite's `suite.toml`. Returns its contents with the text.
+/// Reads a suite's `suite.toml`. Returns the parsed configuration and the raw text.
 ///
 /// # Errors
 /// The file cannot be read, or is invalid.
@@ -308,13 +313,15 @@ impl Open for CustomOpening<'_> {
     }
 
     /// Finds the tests on disk or runs the program that lists them, and reads their expectations.
-    fn open(mut self: Box<Self>, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+    fn open(mut self: Box<Self>, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
         if !self.test_dir.path().is_dir() {
             let shown = self.test_dir.path().display();
             return Err(self.refuse(format!("no such directory: {shown}")));
         }
         if let CustomKind::GoogleTest { program } = &self.config.kind {
-            let program = self.program(program).map_err(|hole| self.no_value(hole))?;
+            let program = self
+                .program(program)
+                .map_err(|placeholder| self.no_value(placeholder))?;
             self.places.program = program.into_path();
         }
         let mut found = self.found.take();
@@ -324,7 +331,7 @@ impl Open for CustomOpening<'_> {
                 .extend(std::mem::take(&mut found.records.inputs));
         }
         let (config, text, file) = (&self.config, &self.text, self.file());
-        let no_value = |hole| self.no_value(hole);
+        let no_value = |placeholder| self.no_value(placeholder);
         let command = self.command(&config.command).map_err(no_value)?;
         let mut override_commands = Vec::new();
         for table in &config.overrides {
@@ -339,9 +346,9 @@ impl Open for CustomOpening<'_> {
         let service = self.service().map_err(no_value)?;
         let of_tests = |text: &str, command: &OneOrMany| {
             let at = command.start();
-            let template = parse_command(text, command, SUITE_HOLES)?;
+            let template = parse_command(text, command, SUITE_PLACEHOLDERS)?;
             let setup = self.setup(template);
-            setup.map_err(|hole| Problem::new(at, no_value_message(hole)))
+            setup.map_err(|placeholder| Problem::new(at, no_value_message(placeholder)))
         };
         let tables = table::entries(
             &file,
@@ -375,7 +382,7 @@ impl Open for CustomOpening<'_> {
         };
         warnings.extend_from_slice(&config.warnings);
         if !self.run.options.extra_flags.is_empty()
-            && (!config.command.has(Hole::Flags) || records.lacks_flags)
+            && (!config.command.has(Placeholder::Flags) || records.lacks_flags)
         {
             warnings.push(format!(
                 "--extra-flags is ignored in {}: its command has no {{flags}}",
@@ -401,7 +408,7 @@ impl Open for CustomOpening<'_> {
         }
         let mut of_records = EntryFile::new(&file, naming());
         of_records.entries = std::mem::take(&mut records.entries);
-        of_records.find_variants(opening.reading.selected);
+        of_records.resolve_variants(opening.reading.selected);
         let more = disabled
             .into_iter()
             .chain([of_records, tables])
@@ -413,8 +420,8 @@ impl Open for CustomOpening<'_> {
             CustomKind::List {
                 list,
                 records: true,
-            } => list.has(Hole::Shell),
-            _ => commands.any(|command| command.args.has(Hole::Shell)),
+            } => list.has(Placeholder::Shell),
+            _ => commands.any(|command| command.args.has(Placeholder::Shell)),
         };
         let engine = passes_engine.then(|| self.run.engine());
         let suite = CustomSuite {
@@ -455,27 +462,27 @@ impl Open for CustomOpening<'_> {
 }
 
 impl CustomOpening<'_> {
-    /// Looks up the program of a command for tests.
+    /// Resolves the program of a test command.
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn command(&self, command: &Template) -> Result<TestCommand, Hole> {
+    fn command(&self, command: &Template) -> Result<TestCommand, Placeholder> {
         let (first, args) = command.clone().split_first();
-        // A placeholder of the suite that has no value here has none for any test.
+        // Fail early: a suite-level placeholder without a value here has no value for any test.
         args.fill(&self.places)?;
         let program = if first.varies_by_test() {
-            TestProgram::OfTest(first)
+            TestProgram::PerTest(first)
         } else {
             TestProgram::Shared(self.program(&first)?)
         };
         Ok(TestCommand { program, args })
     }
 
-    /// Returns a setup command with its placeholders filled.
+    /// Expands the placeholders in a setup command.
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn setup(&self, command: Template) -> Result<SetupCommand, Hole> {
+    fn setup(&self, command: Template) -> Result<SetupCommand, Placeholder> {
         let config = &self.config;
         let (first, rest) = command.split_first();
         Ok(SetupCommand {
@@ -487,17 +494,18 @@ impl CustomOpening<'_> {
         })
     }
 
-    /// Returns the suite's service with its placeholders filled, if it has one.
+    /// Expands the placeholders in the suite's service, if it defines one.
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn service(&self) -> Result<Option<Service>, Hole> {
+    fn service(&self) -> Result<Option<Service>, Placeholder> {
         let Some((template, ports)) = self.config.service.clone() else {
             return Ok(None);
         };
         let (first, _) = template.clone().split_first();
         let mut command = self.setup(template)?;
-        // A server needs the libraries of its machine, so it is not sent as an engine is.
+        // A server depends on its machine's libraries, so keep the bare name rather than shipping
+        // the binary like an engine.
         if let Some(name) = first
             .text()
             .filter(|name| !name.contains(std::path::is_separator))
@@ -513,7 +521,8 @@ impl CustomOpening<'_> {
         }))
     }
 
-    /// Reads `NAME.status`, if it exists. It uses the language of newer trees, even in an old tree.
+    /// Reads `NAME.status`, if it exists. The file always uses the modern syntax and vocabulary,
+    /// even in an old tree.
     fn status(&self, reading: Reading<'_>) -> Result<StatusFile, OpenError> {
         let path = self.dir.join(format!("{}.status", self.name));
         let reading = Reading {
@@ -528,7 +537,8 @@ impl CustomOpening<'_> {
         }
     }
 
-    /// Reads `NAME.expect.toml`, if it exists. `setup` reads a setup command in a text.
+    /// Reads `NAME.expect.toml`, if it exists. `setup` parses a setup command, given the file's
+    /// text.
     fn expect_file(
         &self,
         naming: Naming,

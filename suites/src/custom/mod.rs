@@ -1,9 +1,10 @@
-//! Custom suites: a `suite.toml` in a directory describes which tests there are, what runs them and
-//! how they are judged. `docs/reference/suite-toml.md` is the manual for authors of suites.
+//! Custom suites, defined by a `suite.toml` that specifies how tests are found, run and judged. The
+//! user documentation is in `docs/reference/suite-toml.md`.
 //!
-//! The file is read into a checked [`Config`], whose commands and paths are [templates](template)
-//! with `{placeholders}`. Opening the suite finds its tests, on disk or by asking a program. The
-//! case of a test fills the placeholders, also with what the [`directives`] in its source say.
+//! The file is parsed into a validated [`Config`], whose commands and paths are
+//! [templates](template) with `{placeholders}`. Opening the suite finds its tests, either on disk
+//! or by running a list command. Each test case is then built by expanding the templates, using the
+//! [`directives`] in the test's source.
 
 mod binary;
 mod case;

@@ -1,4 +1,4 @@
-//! Patterns of files, as in `.gitignore`: `*` stays within a directory, `**` does not.
+//! File patterns, as in `.gitignore`: `*` matches within a directory, and `**` across directories.
 
 use flotilla_judge::{matches_anything, pattern_problem};
 use globset::{Glob, GlobBuilder, GlobSet, GlobSetBuilder};
@@ -7,18 +7,18 @@ use toml::Spanned;
 use crate::expectations::table::OneOrMany;
 use crate::syntax::python::Problem;
 
-/// Stands for any number of directories.
+/// Matches any number of directories.
 const DEEP: &str = "**";
 /// Matches every path.
 const ANY: &str = "**/*";
 
-/// Patterns of files, with what follows from them for whole directories.
+/// A set of file patterns, plus derived directory patterns that allow a walk to be pruned.
 #[derive(Clone, Debug)]
 pub struct FilePatterns {
     files: GlobSet,
-    /// Match the directories in which a file can match.
+    /// Matches the directories that may contain a matching file.
     above: GlobSet,
-    /// Match the directories in which every file matches.
+    /// Matches the directories in which every file matches.
     whole: GlobSet,
     hidden_names: Vec<String>,
 }
@@ -63,7 +63,7 @@ impl FilePatterns {
         })
     }
 
-    /// Returns the names with a leading dot that the patterns spell out.
+    /// Returns the hidden (dot-prefixed) names that appear literally in the patterns.
     pub fn hidden_names(&self) -> &[String] {
         &self.hidden_names
     }
@@ -88,7 +88,7 @@ fn glob(text: &str) -> Result<Glob, globset::Error> {
     GlobBuilder::new(text).literal_separator(true).build()
 }
 
-/// Returns patterns of all directories on the way to a file that matches `text`.
+/// Returns patterns for every ancestor directory of a file that matches `text`.
 fn directories(text: &str) -> Vec<String> {
     // Within braces or brackets, a slash does not separate parts of the pattern.
     if text.contains(['{', '[', '\\']) {
@@ -111,15 +111,15 @@ fn directories(text: &str) -> Vec<String> {
     found
 }
 
-/// Checks a regular expression.
+/// Validates a regular expression.
 ///
 /// # Errors
-/// The pattern is invalid, or says nothing as it matches any text.
+/// The pattern is invalid, or is useless because it matches any text.
 pub fn expression(pattern: &Spanned<String>) -> Result<String, Problem> {
     let message = match pattern_problem(pattern.get_ref()) {
         Some(why) => format!("invalid regular expression: {why}"),
         None if matches_anything(pattern.get_ref()) => {
-            "this pattern matches any text, even none".into()
+            "this pattern matches any output, even empty output".into()
         }
         None => return Ok(pattern.get_ref().clone()),
     };

@@ -1,7 +1,8 @@
-//! Tests as records: a list command that prints one JSON object for each test, with its command and its judge.
+//! Test records: the list command prints one JSON object per test, containing the test's command
+//! and judge.
 //!
-//! All records are checked when they are listed, but only their text is kept. It is parsed again when a test starts, which
-//! keeps a million records small.
+//! All records are validated during listing, but only their raw text is kept, and each is parsed
+//! again when its test starts. This keeps memory use low even with a million records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
@@ -17,45 +18,46 @@ use super::find::CustomTest;
 use super::keys::Record;
 use super::loader::program_named;
 use crate::expectations::plain::{unknown_word, word};
-use crate::expectations::table::time_limit;
+use crate::expectations::table::timeout_from_secs;
 use crate::expectations::{Entry, Outcomes};
 use crate::kind::{DEFAULT, RunFacts, Source, TestError, check_variant_name};
 use crate::kit::error::ListError;
 
-/// The word of a command that stands for the engine.
+/// The placeholder for the engine in a record's command.
 const SHELL: &str = "{shell}";
 
 /// The records of a suite.
 #[derive(Debug, Default)]
 pub struct Records {
-    /// What the list command has printed.
+    /// The raw output of the list command.
     text: Vec<u8>,
-    /// The variants that they name.
+    /// The variants that the records specify.
     pub variants: BTreeSet<Arc<str>>,
-    /// Their programs, by the first word of the command.
+    /// The resolved programs, keyed by the first element of the command.
     pub programs: HashMap<String, Program>,
-    /// What they need on other machines, relative to the root.
+    /// The files that the records need on other machines, relative to the root.
     pub inputs: BTreeSet<PathBuf>,
-    /// The outcomes and groups that they set. Each entry has the name of its variant, but not yet the index.
+    /// The expectation entries for the outcomes and groups that the records set. Their variant
+    /// names have not been resolved to indices yet.
     pub entries: Vec<Entry>,
-    /// A path outside the root that one of them needs, which keeps the suite on this machine.
+    /// A path outside the root that some record needs. If set, the suite can only run locally.
     pub outside: Option<String>,
-    /// Whether one of them has no [place for flags](Self::flags_position).
+    /// Whether any record lacks a [place for flags](Self::flags_position).
     pub lacks_flags: bool,
 }
 
-/// What is kept of one record.
+/// The parts of a record that are kept in parsed form.
 #[derive(Clone, Debug)]
 pub struct RecordRef {
-    /// The variant that it names.
+    /// The variant that the record specifies.
     pub variant: Option<Arc<str>>,
-    /// The entries of its judge. Records with the same judge share them.
+    /// The record's alternative judges, shared between records with identical `judge` keys.
     pub judges: Arc<[JudgeConfig]>,
     line: Range<usize>,
 }
 
 impl RecordRef {
-    /// Returns its variant, for a test whose records name variants.
+    /// Returns the record's variant, or the default variant if it specifies none.
     pub fn variant_or_default(&self) -> &str {
         self.variant.as_deref().unwrap_or(DEFAULT)
     }
@@ -65,11 +67,11 @@ impl RecordRef {
 pub struct Start {
     pub program: Program,
     pub args: Vec<Arg>,
-    /// Whether the arguments have a place for flags.
+    /// Whether flags can be inserted into the arguments.
     pub takes_flags: bool,
     pub env: BTreeMap<String, String>,
     pub process: ProcessSetup,
-    /// The timeout, if it does not follow from that of the run.
+    /// A fixed timeout, or `None` to derive it from the run's timeout.
     pub timeout: Option<Duration>,
 }
 
@@ -99,7 +101,8 @@ impl Records {
                 added.map_err(|message| ListError::Record { line, message })?;
             }
         }
-        // Beside records that name variants, one that names none is about the default variant alone.
+        // If other records of the test specify a variant, a record without one applies only to the
+        // default variant.
         for entry in &mut reader.records.entries {
             let records = &reader.tests[reader.by_name[&entry.text]].records;
             if records.iter().any(|record| record.variant.is_some()) {
@@ -115,8 +118,8 @@ impl Records {
         ))
     }
 
-    /// Returns the arguments of a record that its flags replace: the word `{flags}`, or else an empty range at the start, if
-    /// the program is the engine.
+    /// Returns the range of a record's arguments to replace with flags: the `{flags}` argument or,
+    /// if the program is the engine, an empty range at the start.
     pub fn flags_position(&self, record: &Record, run: &RunFacts) -> Option<Range<usize>> {
         match record.command[1..]
             .iter()
@@ -127,10 +130,10 @@ impl Records {
         }
     }
 
-    /// Puts the command and the settings of a record in place of the suite's.
+    /// Overrides the suite's command and settings in `start` with those of a record.
     ///
     /// # Errors
-    /// Only if the text has changed since it was checked.
+    /// Fails only if the text has changed since it was validated.
     pub fn apply(
         &self,
         record: &RecordRef,
@@ -160,7 +163,7 @@ impl Records {
             start.process.fresh_dir = false;
         }
         if let Some(seconds) = record.timeout {
-            start.timeout = Some(time_limit(seconds)?);
+            start.timeout = Some(timeout_from_secs(seconds)?);
         }
         Ok(())
     }
@@ -171,14 +174,15 @@ impl Records {
     }
 }
 
-/// Returns a path of a record as an argument. It is absolute, or relative to the root.
+/// Converts a path in a record, absolute or relative to the root, to an argument.
 pub fn path_arg(root: &Path, path: impl AsRef<Path>) -> Arg {
     Arg::below(root, &normalize(&root.join(path)))
 }
 
-/// Returns an argument that also holds on a machine whose root is elsewhere.
+/// Converts an argument so that it remains valid on a machine with a different root.
 fn portable_arg(word: &str, root: &Path) -> Arg {
-    // As a path, the file is known to belong to the test, which matters for `--watch` and the order of tests.
+    // Marking the argument as a path associates the file with the test, which `--watch` and test
+    // ordering rely on.
     let path = path_arg(root, word);
     if matches!(path, Arg::Path(_)) && path.resolve(root) == word && Path::new(word).is_file() {
         return path;
@@ -186,7 +190,8 @@ fn portable_arg(word: &str, root: &Path) -> Arg {
     Arg::Text(portable_text(word, root))
 }
 
-/// Replaces the root by its placeholder wherever it begins a path, as in `-I/root/include` or in a script.
+/// Replaces the root with its placeholder wherever it starts a path, as in `-I/root/include` or
+/// inside a script.
 fn portable_text(text: &str, root: &Path) -> String {
     let root = &*root.to_string_lossy();
     let is_in_name = |c: char| c.is_alphanumeric() || "-_.".contains(c);
@@ -211,7 +216,8 @@ struct Reader<'a> {
     tests: Vec<CustomTest>,
     /// The index of each name in `tests`.
     by_name: HashMap<String, usize>,
-    /// The judges so far, by their JSON. Checking one compiles its regular expressions.
+    /// A cache of validated judges, keyed by their JSON, because validation compiles regular
+    /// expressions.
     judges: HashMap<String, Arc<[JudgeConfig]>>,
 }
 
@@ -270,7 +276,8 @@ impl Reader<'_> {
                 judge_of_record(self.config, own).map_err(|why| format!("invalid judge: {why}"))?,
             );
         }
-        // These keys decide how the test is started and what is sent with it, so they cannot vary.
+        // These keys determine how the test is started and which files are sent with it, so all
+        // alternatives must agree on them.
         let [first, others @ ..] = &judges[..] else {
             return Err("the list of judges is empty".into());
         };
@@ -287,7 +294,7 @@ impl Reader<'_> {
         Ok(Arc::clone(self.judges.entry(key).or_insert(judges.into())))
     }
 
-    /// Notes the outcomes and the group of a record, as an `[[expect]]` table would.
+    /// Adds an expectation entry for a record's outcomes and group, like an `[[expect]]` table.
     fn add_entry(&mut self, record: &Record) -> Result<(), String> {
         let mut entry = Entry::new(&record.name, self.config.list_line, Outcomes::default());
         for text in &record.outcomes.0 {
@@ -303,7 +310,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Notes what another machine needs to run a record.
+    /// Collects the program and files that another machine needs to run a record.
     fn add_needs(&mut self, record: &Record) -> Result<(), String> {
         let run = self.run;
         let root = run.root();
@@ -327,7 +334,8 @@ impl Reader<'_> {
                 self.records.outside = Some(outside);
             }
         }
-        // An engine outside the root is sent, but its path is adapted only where it is the program.
+        // An engine outside the root is sent to other machines, but its path is only rewritten when
+        // it is the command's program, not when it appears in an argument or variable.
         let mut texts = record.command[1..].iter().chain(record.env.values());
         if let Program::Shell(Arg::Text(engine)) = run.engine()
             && texts.any(|text| text.contains(&engine))
@@ -338,7 +346,7 @@ impl Reader<'_> {
     }
 }
 
-/// Checks what the types of a record's fields do not.
+/// Validates the constraints on a record that its field types cannot express.
 fn check(record: &Record) -> Result<(), String> {
     if record.name.is_empty() {
         return Err("the name is empty".into());
@@ -350,7 +358,7 @@ fn check(record: &Record) -> Result<(), String> {
         check_variant_name(variant)?;
     }
     if let Some(seconds) = record.timeout {
-        time_limit(seconds)?;
+        timeout_from_secs(seconds)?;
     }
     record
         .env

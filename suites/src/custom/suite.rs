@@ -1,4 +1,4 @@
-//! An open suite that its own `suite.toml` describes.
+//! An opened custom suite, and its implementation of [`SuiteKind`].
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -11,40 +11,40 @@ use super::case::{CustomPrepared, absent_inputs, input};
 use super::config::{Config, Override};
 use super::find::CustomTest;
 use super::records::{RecordRef, Records};
-use super::template::{Hole, SuitePlaces, Template, Values};
+use super::template::{Placeholder, SuiteValues, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
-    Bound, EMPTY, Engine, Layout, Needs, PreparedTest, RunFacts, Source, SuiteInfo, SuiteKind,
-    TestError, TestKey, TestRef, VariantChoice,
+    EMPTY_SCRIPT, Engine, Layout, LocalOnly, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
+    SuiteKind, TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::place::Place;
 use crate::syntax::python::Problem;
 
-/// A suite that its own `suite.toml` describes.
+/// A suite defined by a `suite.toml`.
 #[derive(Debug)]
 pub struct CustomSuite {
     /// The contents of the `suite.toml`.
     pub config: Config,
     /// The values of placeholders that all tests share.
-    pub places: SuitePlaces,
+    pub places: SuiteValues,
     /// The suite's directory.
     pub dir: Place,
     /// The directory of the tests.
     pub test_dir: Place,
     /// The tests; a [`TestKey`] is an index into them.
     pub listed: Vec<CustomTest>,
-    /// Their records, if they have any.
+    /// The tests' records, if the suite uses records.
     pub records: Records,
-    /// True if tests may be missing that the user has not selected.
+    /// Whether the listing may omit tests that the user did not select.
     pub is_partial: bool,
-    /// The command of the tests.
+    /// The command that runs a test, unless it is overridden.
     pub command: TestCommand,
-    /// The command of each of the [overrides](Config::overrides) that has one.
+    /// The command of each [override](Config::overrides), if it specifies one.
     pub override_commands: Vec<Option<TestCommand>>,
-    /// The engine, if the program runs it.
+    /// The engine, if it is passed to another program as an argument.
     pub engine: Option<Program>,
-    /// The argument with which the program shows on another machine that it runs, if there is one.
+    /// The argument used to check that the program starts on another machine, if there is one.
     pub probe: Option<&'static str>,
     /// The command that prepares a machine for the tests, unless a test has its own.
     pub setup: Option<SetupCommand>,
@@ -56,16 +56,16 @@ pub struct CustomSuite {
     pub variants: VariantChoice,
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
-    /// False for a binary that is a suite by itself.
+    /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not.
     pub has_directory: bool,
 }
 
-/// A command that runs tests, with its program looked up.
+/// A test command whose program has been resolved.
 #[derive(Debug)]
 pub struct TestCommand {
     /// The program.
     pub program: TestProgram,
-    /// The words after the program.
+    /// The arguments.
     pub args: Template,
 }
 
@@ -80,8 +80,8 @@ impl TestCommand {
 pub enum TestProgram {
     /// One program runs all tests.
     Shared(Program),
-    /// Each test has its own: it is the test's file, or lies beside it.
-    OfTest(Template),
+    /// The program varies by test, such as the test's file or a file next to it.
+    PerTest(Template),
 }
 
 impl CustomSuite {
@@ -108,7 +108,7 @@ impl CustomSuite {
             return Vec::new();
         }
         let mut directories = vec![self.dir.path().to_owned(), self.test_dir.path().to_owned()];
-        // Tests may be spread over the whole project.
+        // Tests may be spread over the whole project, so omit the root and its ancestors.
         directories.retain(|dir| !self.places.root().starts_with(dir));
         directories
     }
@@ -118,7 +118,7 @@ impl CustomSuite {
         self.listed.get(usize::try_from(key.0).ok()?)
     }
 
-    /// Returns whether an `[[override]]` table is about a test.
+    /// Returns whether an `[[override]]` table applies to a test.
     pub fn is_overridden(&self, test: &CustomTest, table: &Override) -> bool {
         let Source::File(path) = &test.source else {
             return false;
@@ -129,10 +129,11 @@ impl CustomSuite {
             .is_some_and(|it| table.files.is_match(&it))
     }
 
-    /// Checks that the settings fit the files of the tree. `text` is that of the `suite.toml`.
+    /// Checks the settings against the files in the tree. `text` is the content of the
+    /// `suite.toml`.
     ///
     /// # Errors
-    /// A setting with which tests would silently run otherwise than their author thinks.
+    /// A setting would silently make tests run differently than their author intends.
     pub fn check_settings(&self, text: &str) -> Result<(), Problem> {
         let config = &self.config;
         let place_of = |word: &str| text.find(word).unwrap_or_default();
@@ -142,18 +143,22 @@ impl CustomSuite {
                 .any(|test| self.is_overridden(test, table))
         };
         if let Some(table) = config.overrides.iter().find(|table| !is_used(table)) {
-            return Err(Problem::new(
-                table.at,
-                "this table matches the file of no test",
-            ));
+            return Err(Problem::new(table.at, "this table matches no test file"));
         }
         if config.stdin.is_some()
             && !self.is_partial
             && !self.listed.iter().any(|test| input(self, test).is_some())
         {
-            return Err(Problem::new(place_of("stdin"), "no test has this file"));
+            return Err(Problem::new(
+                place_of("stdin"),
+                "this file does not exist for any test",
+            ));
         }
-        if self.service.is_none() && self.commands().any(|command| command.args.has(Hole::Port)) {
+        if self.service.is_none()
+            && self
+                .commands()
+                .any(|command| command.args.has(Placeholder::Port))
+        {
             return Err(Problem::new(place_of("{port}"), "there is no `service`"));
         }
         if !config.process.fresh_dir {
@@ -166,7 +171,7 @@ impl CustomSuite {
                     && self.places.root().join(&word).is_file()
                 {
                     let message = format!(
-                        "with `fresh-dir`, the file {word} is not found; write {{root}}/{word}"
+                        "with `fresh-dir`, the file {word} will not be found; write {{root}}/{word}"
                     );
                     return Err(Problem::new(place_of(&word), message));
                 }
@@ -175,33 +180,38 @@ impl CustomSuite {
         Ok(())
     }
 
-    /// Checks that the commands mean the same on another machine, as far as their words show.
+    /// Checks that the commands are valid on another machine, as far as their arguments show.
     ///
     /// # Errors
-    /// A path of this machine in a command.
-    pub fn check_portable(&self) -> Result<(), Bound> {
+    /// A command contains a path that is specific to this machine.
+    pub fn check_portable(&self) -> Result<(), LocalOnly> {
         if let Some(path) = &self.records.outside {
-            return Err(Bound::Argument(path.clone()));
+            return Err(LocalOnly::Argument(path.clone()));
         }
         let filled = self
             .commands()
             .flat_map(|it| it.args.fill(&self.places).unwrap_or_default());
         let of_setups = self.setups.iter().flat_map(|setup| setup.args.clone());
-        // The engine is sent to the other machine, but its path is adapted only where it is the program of a command.
+        // The engine is sent to the other machine, but its path is rewritten only where it is the
+        // program of a command.
         if let Some(shell @ Arg::Text(path)) = &self.places.shell
             && filled.chain(of_setups).any(|arg| arg == *shell)
         {
-            return Err(Bound::Argument(path.clone()));
+            return Err(LocalOnly::Argument(path.clone()));
         }
         Ok(())
     }
 
-    /// Returns the argument with which a program shows that it runs. For the engine it is an empty file; another
-    /// program may do anything with such a file.
+    /// Returns the argument used to check that a program starts. For the engine this is an empty
+    /// file, which is not safe to pass to an arbitrary program.
     pub fn probe(&self, program: &Program) -> Option<&'static str> {
         let is_shell =
             matches!(program, Program::Shell(path) if self.places.shell.as_ref() == Some(path));
-        if is_shell { Some(EMPTY) } else { self.probe }
+        if is_shell {
+            Some(EMPTY_SCRIPT)
+        } else {
+            self.probe
+        }
     }
 }
 
@@ -211,7 +221,8 @@ impl SuiteKind for Arc<CustomSuite> {
             variants: self.variants.clone(),
             programs: self.programs().into_iter().cloned().collect(),
             directories: self.directories(),
-            // No test names an input that is absent, but its outcome changes once the file appears.
+            // Include the missing stdin files: no test refers to them, but creating one could
+            // change a test's outcome.
             inputs: [self.config.inputs.clone(), absent_inputs(self)].concat(),
             has_setup: !self.setups.is_empty(),
             keeps_lang: true,
@@ -220,7 +231,7 @@ impl SuiteKind for Arc<CustomSuite> {
                 && (!self.config.variants || self.run.variants.all.len() == 1),
             is_partial: self.is_partial,
             skipped: self.run.build.skips_other_suites(),
-            // A `suite.toml` may describe one of V8's suites anew.
+            // A `suite.toml` may redefine one of V8's suites, which may need external data.
             may_lack_data: true,
             ..SuiteInfo::default()
         }
@@ -265,9 +276,10 @@ impl SuiteKind for Arc<CustomSuite> {
             || records.any(|record| self.records.programs[&record.command[0]] == *program)
     }
 
-    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {
+    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, LocalOnly> {
         let mut paths = Vec::new();
-        // Nothing says that the directory in which a binary was named is a tree. It may be the user's home.
+        // Send no directories for a standalone binary: it may have been specified outside any
+        // project, so the root could be the user's home directory.
         if self.has_directory {
             let dir = self.run.input_path(self.dir.path(), suite)?;
             // Tests may load V8's helpers in `mjsunit`.
@@ -285,7 +297,8 @@ impl SuiteKind for Arc<CustomSuite> {
             is_main: self.probe(program).is_some()
                 || self.commands().any(|command| command.starts(program)),
         };
-        // One that does not exist here cannot be sent. If its tests run, they report that.
+        // A setup program that does not exist locally cannot be sent. Its tests report the error if
+        // they run.
         let exists = |program: &&Program| matches!(program, Program::Shell(path) if Path::new(&path.resolve(self.places.root())).is_file());
         let setups = self
             .setups
@@ -303,8 +316,8 @@ impl SuiteKind for Arc<CustomSuite> {
             // If each test has its own program, tests may be native programs.
             native: self
                 .commands()
-                .any(|it| matches!(it.program, TestProgram::OfTest(_))),
-            rest: self.has_directory,
+                .any(|it| matches!(it.program, TestProgram::PerTest(_))),
+            may_read_whole_tree: self.has_directory,
         })
     }
 }

@@ -13,7 +13,7 @@ use crate::syntax::python::Problem;
 
 /// A placeholder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hole {
+pub enum Placeholder {
     /// The engine.
     Shell,
     /// The suite's `program`.
@@ -22,9 +22,10 @@ pub enum Hole {
     File,
     /// The test's name.
     Name,
-    /// The flags of the run, the variant, the suite, the source and the status files, one word each.
+    /// The flags from the run, the variant, the suite, the source and the status files, one
+    /// argument each.
     Flags,
-    /// The files that the source's directives name, one word each.
+    /// The files listed in the source's directives, one argument each.
     Files,
     /// The run's random seed.
     Seed,
@@ -34,62 +35,62 @@ pub enum Hole {
     Suite,
     /// The directory of the suite's tests.
     Dir,
-    /// The directory of the build's programs.
+    /// The directory that contains the build's programs.
     Build,
     /// The first port of the suite's service.
     Port,
 }
 
-const HOLES: [(&str, Hole); 12] = [
-    ("shell", Hole::Shell),
-    ("program", Hole::Program),
-    ("file", Hole::File),
-    ("name", Hole::Name),
-    ("flags", Hole::Flags),
-    ("files", Hole::Files),
-    ("seed", Hole::Seed),
-    ("root", Hole::Root),
-    ("suite", Hole::Suite),
-    ("dir", Hole::Dir),
-    ("build", Hole::Build),
-    ("port", Hole::Port),
+const PLACEHOLDERS: [(&str, Placeholder); 12] = [
+    ("shell", Placeholder::Shell),
+    ("program", Placeholder::Program),
+    ("file", Placeholder::File),
+    ("name", Placeholder::Name),
+    ("flags", Placeholder::Flags),
+    ("files", Placeholder::Files),
+    ("seed", Placeholder::Seed),
+    ("root", Placeholder::Root),
+    ("suite", Placeholder::Suite),
+    ("dir", Placeholder::Dir),
+    ("build", Placeholder::Build),
+    ("port", Placeholder::Port),
 ];
 
-impl Hole {
+impl Placeholder {
     /// Returns the name of the placeholder, without braces.
     pub fn name(self) -> &'static str {
-        HOLES
+        PLACEHOLDERS
             .iter()
-            .find(|(_, hole)| *hole == self)
+            .find(|(_, placeholder)| *placeholder == self)
             .map_or("", |(name, _)| name)
     }
 
-    /// True if the placeholder stands for any number of words.
+    /// Whether the placeholder expands to any number of arguments.
     fn is_list(self) -> bool {
         matches!(self, Self::Flags | Self::Files)
     }
 
-    /// True if the placeholder stands for a path.
+    /// Whether the placeholder expands to a path.
     fn is_path(self) -> bool {
         !(self.is_list() || matches!(self, Self::Name | Self::Seed | Self::Port))
     }
 
-    /// True if the value differs between tests.
+    /// Whether the value differs between tests.
     fn varies_by_test(self) -> bool {
         self.is_list() || matches!(self, Self::File | Self::Name)
     }
 }
 
 /// The placeholders that are allowed in a value.
-pub type Allowed = &'static [Hole];
+pub type Allowed = &'static [Placeholder];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum TemplatePiece {
     Text(String),
-    Hole(Hole),
+    Placeholder(Placeholder),
 }
 
-/// Words with placeholders.
+/// A list of arguments that may contain placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(Vec<Vec<TemplatePiece>>);
 
@@ -97,18 +98,18 @@ pub struct Template(Vec<Vec<TemplatePiece>>);
 pub trait Values {
     /// Returns the tree's root.
     fn root(&self) -> &Path;
-    /// Returns the words for `{flags}` or `{files}`.
-    fn list(&self, hole: Hole) -> Vec<Arg>;
+    /// Returns the arguments for `{flags}` or `{files}`.
+    fn list(&self, placeholder: Placeholder) -> Vec<Arg>;
     /// Returns the value of any other placeholder, or `None` if it has no value.
-    fn one(&self, hole: Hole) -> Option<Arg>;
+    fn one(&self, placeholder: Placeholder) -> Option<Arg>;
 }
 
 impl Template {
-    /// Parses words, each with its byte offset in the file's text `source`.
+    /// Parses arguments, each given with its byte offset in `source`, the text of the file.
     ///
     /// # Errors
-    /// An unmatched brace, a placeholder that is unknown or not allowed, or two paths in one word. The position is that
-    /// of the placeholder.
+    /// An unmatched brace, a placeholder that is unknown or not allowed, or two paths in one
+    /// argument. The error points at the placeholder.
     pub fn read(
         source: &str,
         words: &[(usize, String)],
@@ -123,32 +124,32 @@ impl Template {
         words.iter().map(read).collect::<Result<_, _>>().map(Self)
     }
 
-    /// True if the template contains this placeholder.
-    pub fn has(&self, hole: Hole) -> bool {
+    /// Whether the template contains this placeholder.
+    pub fn has(&self, placeholder: Placeholder) -> bool {
         self.0
             .iter()
             .flatten()
-            .any(|piece| *piece == TemplatePiece::Hole(hole))
+            .any(|piece| *piece == TemplatePiece::Placeholder(placeholder))
     }
 
-    /// Splits off the first word.
+    /// Splits off the first argument.
     pub fn split_first(mut self) -> (Self, Self) {
         let rest = self.0.split_off(self.0.len().min(1));
         (self, Self(rest))
     }
 
     /// Returns the placeholder, if the template consists of a single one.
-    pub fn only(&self) -> Option<Hole> {
+    pub fn only(&self) -> Option<Placeholder> {
         match self.0.as_slice() {
             [word] => match word.as_slice() {
-                [TemplatePiece::Hole(hole)] => Some(*hole),
+                [TemplatePiece::Placeholder(placeholder)] => Some(*placeholder),
                 _ => None,
             },
             _ => None,
         }
     }
 
-    /// Returns the text, if the template is a single word without placeholders.
+    /// Returns the text, if the template is a single argument without placeholders.
     pub fn text(&self) -> Option<&str> {
         match self.0.as_slice() {
             [word] => match word.as_slice() {
@@ -159,23 +160,25 @@ impl Template {
         }
     }
 
-    /// True if the value differs between tests.
+    /// Whether the value differs between tests.
     pub fn varies_by_test(&self) -> bool {
         self.0
             .iter()
             .flatten()
-            .any(|piece| matches!(piece, TemplatePiece::Hole(hole) if hole.varies_by_test()))
+            .any(|piece| matches!(piece, TemplatePiece::Placeholder(placeholder) if placeholder.varies_by_test()))
     }
 
-    /// Returns the words with all placeholders replaced by these values.
+    /// Expands all placeholders with `values` and returns the arguments.
     ///
     /// # Errors
     /// The first placeholder without a value.
-    pub fn fill(&self, values: &impl Values) -> Result<Vec<Arg>, Hole> {
+    pub fn fill(&self, values: &impl Values) -> Result<Vec<Arg>, Placeholder> {
         let mut words = Vec::with_capacity(self.0.len());
         for word in &self.0 {
             match word.as_slice() {
-                [TemplatePiece::Hole(hole)] if hole.is_list() => words.extend(values.list(*hole)),
+                [TemplatePiece::Placeholder(placeholder)] if placeholder.is_list() => {
+                    words.extend(values.list(*placeholder));
+                }
                 pieces => words.push(fill(pieces, values)?),
             }
         }
@@ -183,7 +186,7 @@ impl Template {
     }
 }
 
-/// An error in a word: the offending part, and the message.
+/// An error in an argument: the offending part, and the message.
 type WordError<'a> = (&'a str, String);
 
 fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, WordError<'a>> {
@@ -207,44 +210,46 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
         let Some(end) = end else {
             return Err((
                 here,
-                "unmatched brace; double it if it is meant literally".into(),
+                "unmatched brace; double it for a literal brace".into(),
             ));
         };
         let whole = &here[..=end];
         let name = &here[1..end];
-        let hole = HOLES
+        let placeholder = PLACEHOLDERS
             .iter()
             .find(|(known, _)| *known == name)
-            .map(|(_, hole)| *hole);
-        let hole = hole.filter(|hole| allowed.contains(hole)).ok_or_else(|| {
-            let known = || allowed.iter().map(|hole| hole.name());
-            let all: Vec<String> = known().map(|name| format!("{{{name}}}")).collect();
-            let what = match hole {
-                Some(_) => "is not allowed here".into(),
-                None => format!("is not a placeholder{}", hint(nearest(name, known()))),
-            };
-            (
-                whole,
-                format!("{whole} {what} (placeholders: {})", all.join(" ")),
-            )
-        })?;
-        if hole.is_list() && whole.len() != word.len() {
+            .map(|(_, placeholder)| *placeholder);
+        let placeholder = placeholder
+            .filter(|placeholder| allowed.contains(placeholder))
+            .ok_or_else(|| {
+                let known = || allowed.iter().map(|placeholder| placeholder.name());
+                let all: Vec<String> = known().map(|name| format!("{{{name}}}")).collect();
+                let what = match placeholder {
+                    Some(_) => "is not allowed here".into(),
+                    None => format!("is not a placeholder{}", hint(nearest(name, known()))),
+                };
+                (
+                    whole,
+                    format!("{whole} {what} (placeholders: {})", all.join(" ")),
+                )
+            })?;
+        if placeholder.is_list() && whole.len() != word.len() {
             return Err((
                 whole,
-                format!("{whole} must be a separate word: it stands for several"),
+                format!("{whole} must be a separate argument, since it expands to a list"),
             ));
         }
-        paths += usize::from(hole.is_path());
+        paths += usize::from(placeholder.is_path());
         if paths > 1 {
             return Err((
                 whole,
-                format!("{whole} is the second path in this word: only one is allowed"),
+                format!("{whole} is the second path in this argument: only one is allowed"),
             ));
         }
         if !text.is_empty() {
             pieces.push(TemplatePiece::Text(std::mem::take(&mut text)));
         }
-        pieces.push(TemplatePiece::Hole(hole));
+        pieces.push(TemplatePiece::Placeholder(placeholder));
         rest = &here[end + 1..];
     }
     text.push_str(rest);
@@ -254,8 +259,9 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
     Ok(pieces)
 }
 
-/// Fills one word. A path below the root stays relative to it, so that it is right on other machines too.
-fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
+/// Expands one argument. A path inside the root is kept relative to it, so that it is also valid on
+/// other machines.
+fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Placeholder> {
     let mut before = String::new();
     let mut path: Option<Arg> = None;
     let mut after = String::new();
@@ -267,10 +273,12 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
         };
         match piece {
             TemplatePiece::Text(own) => text.push_str(own),
-            TemplatePiece::Hole(hole) => match values.one(*hole).ok_or(*hole)? {
-                Arg::Text(own) if !hole.is_path() => text.push_str(&own),
-                own => path = Some(own),
-            },
+            TemplatePiece::Placeholder(placeholder) => {
+                match values.one(*placeholder).ok_or(*placeholder)? {
+                    Arg::Text(own) if !placeholder.is_path() => text.push_str(&own),
+                    own => path = Some(own),
+                }
+            }
         }
     }
     Ok(match path {
@@ -284,9 +292,9 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
             };
             whole.push(&after);
             match Arg::below(root, &normalize(Path::new(&whole))) {
-                // The root itself would be an empty word.
+                // The root itself would otherwise become an empty argument.
                 Arg::Path(path) if path.is_empty() => Arg::Path(".".into()),
-                // Keep a slash at the end, which `normalize` removes.
+                // Restore the trailing slash that `normalize` removed.
                 Arg::Path(path) if after.ends_with('/') => Arg::Path(format!("{path}/")),
                 other => other,
             }
@@ -305,14 +313,14 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Hole> {
 
 /// Values of placeholders that all tests of a suite share.
 #[derive(Clone, Debug)]
-pub struct SuitePlaces {
+pub struct SuiteValues {
     /// The tree's root.
     pub root: ReadRoot,
     /// The suite's directory.
     pub suite: Arg,
     /// The directory of the tests.
     pub dir: Arg,
-    /// The directory of the build's programs, if there is a build.
+    /// The directory that contains the build's programs, if there is a build.
     pub build: Option<Arg>,
     /// The engine. The built-in shell has no path.
     pub shell: Option<Arg>,
@@ -320,42 +328,45 @@ pub struct SuitePlaces {
     pub program: Option<Arg>,
 }
 
-impl Values for SuitePlaces {
+impl Values for SuiteValues {
     fn root(&self) -> &Path {
         &self.root
     }
 
-    fn list(&self, _: Hole) -> Vec<Arg> {
+    fn list(&self, _: Placeholder) -> Vec<Arg> {
         Vec::new()
     }
 
-    fn one(&self, hole: Hole) -> Option<Arg> {
-        match hole {
-            Hole::Shell => self.shell.clone(),
-            Hole::Program => self.program.clone(),
-            Hole::Root => Some(Arg::Path(String::new())),
-            Hole::Suite => Some(self.suite.clone()),
-            Hole::Dir => Some(self.dir.clone()),
-            Hole::Build => self.build.clone(),
-            Hole::Port => Some(Arg::Text(port_placeholder(0))),
-            // Only a test has values for these. An empty value suffices to check the other placeholders.
-            Hole::File | Hole::Name | Hole::Seed | Hole::Flags | Hole::Files => {
-                Some(Arg::Text(String::new()))
-            }
+    fn one(&self, placeholder: Placeholder) -> Option<Arg> {
+        match placeholder {
+            Placeholder::Shell => self.shell.clone(),
+            Placeholder::Program => self.program.clone(),
+            Placeholder::Root => Some(Arg::Path(String::new())),
+            Placeholder::Suite => Some(self.suite.clone()),
+            Placeholder::Dir => Some(self.dir.clone()),
+            Placeholder::Build => self.build.clone(),
+            Placeholder::Port => Some(Arg::Text(port_placeholder(0))),
+            // Only a test has values for these. An empty value suffices to check the other
+            // placeholders.
+            Placeholder::File
+            | Placeholder::Name
+            | Placeholder::Seed
+            | Placeholder::Flags
+            | Placeholder::Files => Some(Arg::Text(String::new())),
         }
     }
 }
 
 /// Returns the message for a placeholder without a value.
-pub(crate) fn no_value_message(hole: Hole) -> String {
-    let why = match hole {
-        Hole::Shell => {
+pub(crate) fn no_value_message(placeholder: Placeholder) -> String {
+    let why = match placeholder {
+        Placeholder::Shell => {
             "the built-in shell is not a file that other programs can run; choose an engine with --shell"
         }
-        Hole::Build => "there is no build; choose one with --outdir",
+        Placeholder::Build => "there is no build; choose one with --outdir",
         _ => "there is none",
     };
-    format!("{{{}}} has no value: {why}", hole.name())
+    format!("{{{}}} has no value: {why}", placeholder.name())
 }
 
 #[cfg(test)]
@@ -365,13 +376,13 @@ mod tests {
     use super::*;
 
     const ALL: Allowed = &[
-        Hole::Shell,
-        Hole::File,
-        Hole::Name,
-        Hole::Flags,
-        Hole::Dir,
-        Hole::Root,
-        Hole::Build,
+        Placeholder::Shell,
+        Placeholder::File,
+        Placeholder::Name,
+        Placeholder::Flags,
+        Placeholder::Dir,
+        Placeholder::Root,
+        Placeholder::Build,
     ];
 
     struct Test;
@@ -381,17 +392,17 @@ mod tests {
             Path::new("/r")
         }
 
-        fn list(&self, _: Hole) -> Vec<Arg> {
+        fn list(&self, _: Placeholder) -> Vec<Arg> {
             ["--a", "--b"].map(|word| Arg::Text(word.into())).into()
         }
 
-        fn one(&self, hole: Hole) -> Option<Arg> {
-            Some(match hole {
-                Hole::Shell => Arg::Text("/opt/js".into()),
-                Hole::File => Arg::Path("test/s/a.js".into()),
-                Hole::Name => Arg::Text("a".into()),
-                Hole::Dir => Arg::Path("test/s".into()),
-                Hole::Root => Arg::Path(String::new()),
+        fn one(&self, placeholder: Placeholder) -> Option<Arg> {
+            Some(match placeholder {
+                Placeholder::Shell => Arg::Text("/opt/js".into()),
+                Placeholder::File => Arg::Path("test/s/a.js".into()),
+                Placeholder::Name => Arg::Text("a".into()),
+                Placeholder::Dir => Arg::Path("test/s".into()),
+                Placeholder::Root => Arg::Path(String::new()),
                 _ => return None,
             })
         }
@@ -481,14 +492,17 @@ mod tests {
             wrong(&["a{flags}"]),
             (
                 1,
-                "{flags} must be a separate word: it stands for several".into()
+                "{flags} must be a separate argument, since it expands to a list".into()
             )
         );
         assert_eq!(wrong(&["{dir}:{file}"]).0, 6);
         for word in ["{", "a}", "{}", "{name"] {
             assert!(read(&[word]).is_err(), "{word}");
         }
-        assert_eq!(read(&["{build}/x"]).unwrap().fill(&Test), Err(Hole::Build));
+        assert_eq!(
+            read(&["{build}/x"]).unwrap().fill(&Test),
+            Err(Placeholder::Build)
+        );
     }
 
     proptest! {

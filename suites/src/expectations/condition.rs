@@ -1,4 +1,4 @@
-//! Conditions: Python expressions over a run's variables.
+//! Evaluates status file conditions, which are Python expressions over a run's variables.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use flotilla_messages::nearest::{hint, nearest};
 use crate::syntax::python::expr::Comparison;
 use crate::syntax::python::{Expr, Kind, Problem};
 
-/// The value of a variable, or of a part of a condition.
+/// The value of a variable or subexpression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConditionValue {
     /// `True` or `False`.
@@ -16,19 +16,19 @@ pub enum ConditionValue {
     Text(String),
     /// An integer.
     Int(i64),
-    /// No value: equal only to itself.
+    /// Python's `None`, which is equal only to itself.
     None,
     /// A list.
     Many(Vec<ConditionValue>),
-    /// A value that is equal to nothing, such as a number with a fraction or an object. The field is its truth in
-    /// Python.
+    /// A value that never compares equal, such as a float or an object. The field is its Python
+    /// truthiness.
     Other(bool),
-    /// The result of a part of a condition that cannot be evaluated. No variable has this value.
+    /// The result of a subexpression that cannot be evaluated. No variable has this value.
     Unknown(Problem),
 }
 
 impl ConditionValue {
-    /// True if Python treats the value as true.
+    /// Returns whether Python treats the value as true.
     pub fn is_true(&self) -> bool {
         match self {
             Self::Bool(value) | Self::Other(value) => *value,
@@ -36,7 +36,7 @@ impl ConditionValue {
             Self::Int(number) => *number != 0,
             Self::None => false,
             Self::Many(items) => !items.is_empty(),
-            // Callers match `Unknown` before they call this.
+            // Callers handle `Unknown` separately, so this result is never relied on.
             Self::Unknown(_) => false,
         }
     }
@@ -50,8 +50,8 @@ impl ConditionValue {
         }
     }
 
-    /// Compares as Python's `==` does: values of different types differ, except that `True` equals 1 and `False` equals
-    /// 0.
+    /// Compares as Python's `==` does: values of different types differ, except that `True` equals
+    /// 1 and `False` equals 0.
     fn equals(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Bool(a), Self::Int(b)) | (Self::Int(b), Self::Bool(a)) => i64::from(*a) == *b,
@@ -70,7 +70,7 @@ impl ConditionValue {
             Self::None => "None".into(),
             Self::Text(text) => format!("the string '{text}'"),
             Self::Many(_) => "a list".into(),
-            Self::Other(_) => "another kind of value".into(),
+            Self::Other(_) => "an unsupported value".into(),
             Self::Unknown(_) => "unknown".into(),
         }
     }
@@ -88,29 +88,30 @@ impl From<&str> for ConditionValue {
     }
 }
 
-/// The names that conditions can use, with their values. `variant` is not one of them: a condition that reaches it is
-/// evaluated once for each variant.
+/// The variables available to conditions. `variant` is not among them: a condition that uses it is
+/// evaluated once per variant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Variables {
     values: BTreeMap<String, ConditionValue>,
     lenient: bool,
-    /// What the error for an unknown name adds.
+    /// Extra text for the error about an unknown name.
     explanation: Option<&'static str>,
 }
 
 impl Variables {
-    /// Switches to lenient evaluation: what is not understood in a condition is unknown instead of an error. For trees
-    /// that are newer than the known versions.
+    /// Switches to lenient evaluation, in which unsupported parts of a condition evaluate to
+    /// unknown instead of failing. Used for trees that are newer than the supported versions.
     pub fn allow_unknown(&mut self) {
         self.lenient = true;
     }
 
-    /// Makes the error for a name that resembles no known one say this.
+    /// Sets the explanation added to the error for an unknown name when there is no similar name to
+    /// suggest.
     pub fn explain_unknown(&mut self, explanation: &'static str) {
         self.explanation = Some(explanation);
     }
 
-    /// True if what is not understood is unknown instead of an error.
+    /// Returns whether evaluation is [lenient](Self::allow_unknown).
     pub fn allows_unknown(&self) -> bool {
         self.lenient
     }
@@ -125,7 +126,8 @@ impl Variables {
         self.values.remove(name);
     }
 
-    /// Makes each name a constant whose value is the name itself, so that conditions can say `arch == x64`.
+    /// Defines each name as a constant that evaluates to the name itself, so that conditions like
+    /// `arch == x64` work.
     pub fn constants<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
         for name in names {
             self.set(name, name);
@@ -142,16 +144,16 @@ impl Variables {
         self.get(name).map(ConditionValue::is_true)
     }
 
-    /// Evaluates a condition as Python does, with short-circuit evaluation: operands that are not reached are not
-    /// checked.
+    /// Evaluates a condition as Python does, with short-circuit evaluation: operands that are not
+    /// reached are not checked.
     ///
-    /// In lenient evaluation, what is not understood is unknown. `unknown and False` is false and `unknown or True` is
-    /// true. `not unknown` and comparisons with an unknown value are unknown, but `in` and `not in` can still find a
-    /// known element.
+    /// In lenient evaluation, anything unsupported is unknown. `unknown and False` is false and
+    /// `unknown or True` is true. `not unknown` and comparisons with an unknown value are unknown,
+    /// but `in` and `not in` can still find a known element.
     ///
     /// # Errors
-    /// A name without a value, an expression that is not a condition, or a result that is neither `True` nor `False`
-    /// (V8: "Make sure expressions evaluate to boolean values").
+    /// A name without a value, an expression that is not a condition, or a result that is neither
+    /// `True` nor `False` (V8: "Make sure expressions evaluate to boolean values").
     pub fn evaluate(&self, condition: &Expr, variant: Option<&str>) -> Result<Truth, Problem> {
         let problem = match (Evaluation {
             variables: self,
@@ -182,9 +184,9 @@ impl Variables {
 /// The result of evaluating a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Truth {
-    /// The condition holds or does not hold, in all variants alike.
+    /// The condition has this value in every variant.
     Known(bool),
-    /// This problem leaves open whether the condition holds.
+    /// The condition's value is unknown because of this problem.
     Unknown(Problem),
     /// Evaluation reached the name `variant`, and no variant was given.
     NeedsVariant,
@@ -207,8 +209,8 @@ struct Evaluation<'a> {
 }
 
 impl Evaluation<'_> {
-    /// Evaluates an expression. In lenient evaluation, a problem becomes an unknown value. The recursion is as deep as
-    /// the expression, which the parser limits.
+    /// Evaluates an expression. In lenient evaluation, a problem becomes an unknown value. The
+    /// recursion depth is bounded by the parser's nesting limit.
     fn value(&self, expr: &Expr) -> Result<ConditionValue, Stop> {
         match self.evaluate_strictly(expr) {
             Err(Stop::Problem(problem)) if self.variables.lenient => {
@@ -263,8 +265,9 @@ impl Evaluation<'_> {
         })
     }
 
-    /// Evaluates `and` (`decides` is false) or `or` (`decides` is true). Returns the first operand whose truth is
-    /// `decides`, otherwise the last operand. The result is unknown if no operand decides and any of them is unknown.
+    /// Evaluates `and` (`decides` is false) or `or` (`decides` is true). Returns the first operand
+    /// whose truth is `decides`, otherwise the last operand. The result is unknown if no operand
+    /// decides and any of them is unknown.
     fn first(&self, operands: &[Expr], decides: bool) -> Result<ConditionValue, Stop> {
         let mut last = ConditionValue::Bool(!decides);
         let mut unknown = None;
@@ -313,8 +316,8 @@ fn compare(
 ) -> Result<ConditionValue, Stop> {
     let contains = || match (left, right) {
         (left, ConditionValue::Many(items)) => Ok(items.iter().any(|item| item.equals(left))),
-        // `(x64)` is a string, not a tuple, so `arch in (x64)` is a substring search. V8's files contain such
-        // conditions.
+        // `(x64)` is a string, not a tuple, so `arch in (x64)` is a substring search. V8's files
+        // contain such conditions.
         (ConditionValue::Text(part), ConditionValue::Text(text)) => Ok(text.contains(part)),
         _ => Err(Stop::at(
             at,
@@ -338,7 +341,11 @@ fn compare(
         (ConditionValue::Int(left), ConditionValue::Int(right)) => Ok(left.cmp(right)),
         (ConditionValue::Bool(left), ConditionValue::Bool(right)) => Ok(left.cmp(right)),
         _ => {
-            let message = format!("cannot order {} and {}", left.describe(), right.describe());
+            let message = format!(
+                "cannot compare {} with {}",
+                left.describe(),
+                right.describe()
+            );
             Err(Stop::at(at, message))
         }
     };

@@ -1,6 +1,8 @@
-//! Deno's list of Node's tests (`tests/node_compat/config.jsonc`): `{"tests": {"parallel/test-a.js": {...}}}`.
+//! Parses Deno's list of Node.js tests (`tests/node_compat/config.jsonc`): `{"tests":
+//! {"parallel/test-a.js": {...}}}`.
 //!
-//! A test that is not in the list is skipped. `output`, with which Deno pins the text of a failure, is not compared.
+//! Unlisted tests are skipped. The `output` key, which Deno uses to pin the text of a failure, is
+//! ignored.
 
 use std::num::NonZeroU64;
 use std::path::Path;
@@ -15,7 +17,7 @@ use super::outcomes::Outcomes;
 use super::skips::line_finder;
 use crate::syntax::python::{Diagnostic, Problem};
 
-/// The keys that say whether a test runs on some machines: the system, and the architecture if only one is meant.
+/// The platform-specific keys, each with its operating system and, optionally, its architecture.
 const PLATFORMS: [(&str, &str, Option<&str>); 5] = [
     ("linux", "linux", None),
     ("darwin", "macos", None),
@@ -23,10 +25,10 @@ const PLATFORMS: [(&str, &str, Option<&str>); 5] = [
     ("linuxAarch64", "linux", Some("aarch64")),
     ("linuxX86_64", "linux", Some("x86_64")),
 ];
-/// How often Deno's runner reruns a flaky test.
+/// How many times Deno's runner retries a flaky test.
 const RETRIES: u32 = 2;
 
-/// Reads such a file.
+/// Parses Deno's list.
 ///
 /// # Errors
 /// Invalid JSON, or a value of the wrong type, with its position.
@@ -72,7 +74,7 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Applies one key of a test. Returns whether it is known.
+/// Applies one key of a test's object. Returns false if the key is unknown.
 fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<bool, Problem> {
     let value = &key.value;
     let fails = entry.outcomes.difference(Outcomes::PASS) | Outcomes::FAIL;

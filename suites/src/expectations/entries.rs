@@ -1,4 +1,5 @@
-//! Entries of expectations files: test names and patterns with their expectations, indexed for lookup by test name.
+//! The common representation of all expectations file formats: test names and patterns with their
+//! expectations, indexed for lookup by test name.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -15,14 +16,14 @@ use crate::syntax::glob::Glob;
 
 /// One of the two modes of a test262 test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Half {
+pub enum Strictness {
     /// The test as written, which test262's runners call `default`.
     Sloppy,
     /// The test in strict mode.
     Strict,
 }
 
-/// The extensions of scripts and modules, which people write although test names do not have them.
+/// The extensions of scripts and modules. Users often include them, although test names do not.
 const EXTENSIONS: [&str; 2] = [".js", ".mjs"];
 
 /// A test whose expectations are looked up.
@@ -30,53 +31,55 @@ const EXTENSIONS: [&str; 2] = [".js", ".mjs"];
 pub struct Subject<'a> {
     /// The test's name within its suite.
     pub name: &'a str,
-    /// The test's file, in a suite where `a.js` and `a.mjs` are two tests of one name.
+    /// The test's file, in suites where `a.js` and `a.mjs` are distinct tests with the same name.
     pub file: Option<&'a str>,
 }
 
 impl<'a> Subject<'a> {
-    /// Returns a test that its name alone identifies.
+    /// Creates a subject that is identified by its name alone.
     pub fn named(name: &'a str) -> Self {
         Self { name, file: None }
     }
 }
 
-/// The expectation for some tests in an expectations file.
+/// One entry of an expectations file, which applies to one or more tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
-    /// A test, a pattern or a directory, as written but for quotes.
+    /// A test name, pattern or directory, as written but without quotes.
     pub text: String,
-    /// Whether it was written in quotes: then it is the name of one test, and nothing in it is special.
+    /// Whether the text was quoted, in which case it is the literal name of a single test.
     pub quoted: bool,
     /// The condition under which the entry holds, as written; empty if it always holds.
     pub condition: String,
-    /// The entry's line, from 1.
+    /// The entry's 1-based line number.
     pub line: usize,
-    /// The words that it sets.
+    /// The outcomes and modifiers that the entry sets.
     pub outcomes: Outcomes,
     /// Flags for the tests.
     pub flags: Vec<String>,
     /// Settings for the tests.
     pub settings: TestSettings,
-    /// The reason that the file's author gives.
+    /// The reason given in the file.
     pub reason: Option<String>,
-    /// The only variant that it applies to, as an index into the run's variants; `None`: all.
+    /// The variant that the entry is limited to, as an index into the run's variants, or `None` for
+    /// all variants.
     pub variant: Option<usize>,
-    /// The name of that variant, if it stands in brackets after the test's name, as reports print it. Such an entry
-    /// overrides those of its file that do not name a variant.
+    /// The variant's name, if the entry gives one in parentheses after the test's name, as reports
+    /// do. Such an entry overrides entries in the same file that specify no variant.
     pub variant_name: Option<String>,
-    /// The only mode that it applies to; `None`: both.
-    pub half: Option<Half>,
-    /// The full name of the test whose file the text is, if it is one.
+    /// The mode that the entry is limited to, or `None` for both modes.
+    pub strictness: Option<Strictness>,
+    /// If the text is the path of a test's file, the full name of that test.
     pub test: Option<String>,
-    /// The beginnings of names within the suite to which it does not apply.
+    /// Prefixes of test names, within the suite, that the entry does not apply to.
     pub except: Vec<String>,
-    /// What it expects of subtests. Such an entry says nothing about its tests as wholes.
+    /// The expectation for subtests. If set, the entry does not affect the outcome of the test as a
+    /// whole.
     pub subtests: Option<SubtestRule>,
 }
 
 impl Entry {
-    /// Creates an entry that has only a name and words.
+    /// Creates an entry with only a name and outcomes.
     pub fn new(text: impl Into<String>, line: usize, outcomes: Outcomes) -> Self {
         Self {
             text: text.into(),
@@ -86,24 +89,25 @@ impl Entry {
         }
     }
 
-    /// True if it can match several tests.
+    /// Returns whether the entry can match more than one test.
     pub fn is_pattern(&self) -> bool {
         !self.quoted
             && self.test.is_none()
             && (self.text.contains('*') || self.text.ends_with('/') || !self.text.contains('/'))
     }
 
-    /// Returns the extension of JavaScript that the entry ends in, if any.
+    /// Returns the entry's JavaScript file extension, if any.
     pub fn extension(&self) -> Option<&'static str> {
         EXTENSIONS
             .into_iter()
             .find(|extension| self.text.ends_with(extension))
     }
 
-    /// False if the entry is about scripts and the test is a module, or the other way round.
-    fn fits_file_of(&self, test: Subject<'_>) -> bool {
+    /// Returns whether the entry's extension agrees with the test's file. It does not if the entry
+    /// refers to a script and the test is a module, or vice versa.
+    fn matches_extension_of(&self, test: Subject<'_>) -> bool {
         match (self.extension(), test.file) {
-            // The name of a test may end in an extension itself.
+            // The extension may also be part of the test's name, as for the file `a.js.js`.
             (Some(extension), Some(file)) => {
                 file.ends_with(extension) || test.name.ends_with(extension)
             }
@@ -111,14 +115,15 @@ impl Entry {
         }
     }
 
-    /// True if the test is among its exceptions.
-    fn excepts(&self, test: Subject<'_>) -> bool {
+    /// Returns whether the test is one of the entry's exceptions.
+    fn exempts(&self, test: Subject<'_>) -> bool {
         self.except.iter().any(|start| test.name.starts_with(start))
     }
 
-    /// True if the entry applies to a variant and mode of a test. With `None`, before variants are known, only general
-    /// entries apply.
-    fn concerns(&self, part: Option<(usize, bool)>) -> bool {
+    /// Returns whether the entry applies to the given variant index and mode (true: strict). With
+    /// `None`, which is used before variants are known, only entries for all variants and modes
+    /// apply.
+    fn applies_to(&self, part: Option<(usize, bool)>) -> bool {
         let Some((variant, strict)) = part else {
             return self.is_general();
         };
@@ -126,26 +131,27 @@ impl Entry {
     }
 
     fn covers_mode(&self, strict: bool) -> bool {
-        self.half.is_none_or(|own| (own == Half::Strict) == strict)
+        self.strictness
+            .is_none_or(|own| (own == Strictness::Strict) == strict)
     }
 
-    /// True if the entry of a plain list applies to the variant of this name, in this mode.
+    /// Returns whether this entry of a plain list applies to the named variant in the given mode.
     pub fn covers(&self, variant: &str, strict: bool) -> bool {
         self.covers_mode(strict) && self.variant_name.as_ref().is_none_or(|own| own == variant)
     }
 
-    /// True if the entry applies to all variants and modes.
+    /// Returns whether the entry applies to all variants and modes.
     pub(super) fn is_general(&self) -> bool {
-        self.variant.is_none() && self.half.is_none()
+        self.variant.is_none() && self.strictness.is_none()
     }
 }
 
 /// How the names in a file are interpreted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Naming {
-    /// As names within this suite: the file belongs to it.
+    /// Names are relative to this suite, which the file belongs to.
     Within(String),
-    /// As names that begin with the suite, in any of the forms that people use.
+    /// Names start with the suite, in any of the commonly used forms.
     #[default]
     Across,
 }
@@ -155,23 +161,24 @@ pub enum Naming {
 pub struct EntryFile {
     /// The file's path.
     pub path: PathBuf,
-    /// How its names are interpreted.
+    /// How the file's names are interpreted.
     pub naming: Naming,
-    /// The first parts of the names in the project's checkout of test262; empty if it has none.
+    /// The top-level test directories in the project's test262 checkout. Empty if there is no
+    /// checkout.
     pub test262_dirs: Vec<String>,
-    /// True if it is a plain list.
+    /// Whether the file is a plain list.
     pub plain: bool,
-    /// True if it is in the format of an engine's own runner.
+    /// Whether the file is in the format of an engine's upstream runner.
     pub is_imported: bool,
-    /// True if a star is special only at a name's end, and no other character is special, as in V8's own files.
+    /// Whether the only wildcard is a trailing `*`, as in V8's status files.
     pub literal: bool,
     /// The file's entries, in the file's order.
     pub entries: Vec<Entry>,
-    /// True if the name of a directory needs no slash at its end.
+    /// Whether directory names do not need a trailing slash.
     pub has_bare_directories: bool,
-    /// The features of test262 whose tests it skips.
+    /// The test262 features whose tests are skipped.
     pub features: SkippedFeatures,
-    /// Features of test262, each with a flag that its tests get.
+    /// Pairs of a test262 feature and a flag to pass to its tests.
     pub feature_flags: Vec<(String, String)>,
     /// The entry for tests that no other entry matches.
     pub unlisted: Option<Entry>,
@@ -180,8 +187,9 @@ pub struct EntryFile {
 }
 
 impl EntryFile {
-    /// Finds the variants that entries name among those of the run. An entry for another variant applies to no test.
-    pub fn find_variants(&mut self, selected: &[&str]) {
+    /// Resolves the entries' variant names to indices into `selected`. An entry for an unselected
+    /// variant matches no test.
+    pub fn resolve_variants(&mut self, selected: &[&str]) {
         for entry in &mut self.entries {
             let Some(name) = &entry.variant_name else {
                 continue;
@@ -204,9 +212,9 @@ impl EntryFile {
         }
     }
 
-    /// Finds the tests of entries that are paths of files, such as `test/s/a.sh`. `test_of` returns the full name of the
-    /// test whose file a path is. Files of JavaScript are known by their names alone.
-    pub fn find_files(&mut self, test_of: impl Fn(&str) -> Option<String>) {
+    /// Resolves entries that are file paths, such as `test/s/a.sh`, to tests. `test_of` maps a path
+    /// to the full name of its test. JavaScript files are matched by name and need no resolving.
+    pub fn resolve_files(&mut self, test_of: impl Fn(&str) -> Option<String>) {
         let is_file = |text: &str| {
             let name = text.rsplit('/').next().unwrap_or_default();
             !text.contains('*')
@@ -230,11 +238,11 @@ impl EntryFile {
         let mut file = Self::new(&status.path, naming);
         file.literal = true;
         file.warnings = status.warnings.clone();
-        // An entry holds or does not. What may hold, in a tree newer than the known versions, is left out.
-        let left_out =
-            |problem: &String| format!("{problem}; ignored in a file for --expectations");
+        // An entry cannot be marked as uncertain, so rules whose conditions could not be evaluated
+        // (in trees newer than the supported versions) are dropped with a warning.
+        let ignored = |problem: &String| format!("{problem}; ignored in a file for --expectations");
         file.warnings
-            .extend(status.not_understood.iter().map(left_out));
+            .extend(status.not_understood.iter().map(ignored));
         let notable = Outcomes::FAIL
             | Outcomes::FAIL_OK
             | Outcomes::CRASH
@@ -246,7 +254,8 @@ impl EntryFile {
                     .iter()
                     .filter_map(|source| status.sources.get(*source))
             };
-            // If several rules share a name, point to the one that users look for.
+            // If several rules share a name, prefer the line of one that expects a failure or skips
+            // the test.
             let Some(source) = sources()
                 .find(|source| source.outcomes.has(notable))
                 .or_else(|| sources().next())
@@ -278,14 +287,14 @@ impl EntryFile {
             if self.has_bare_directories && !name.ends_with('/') && entry.extension().is_none() {
                 index.add(i, &format!("{name}/"), self.literal);
             }
-            // People write the names of files, but test names have no extension.
+            // Users write file names, but test names have no extension.
             if self.naming == Naming::Across
                 && let Some(bare) = entry
                     .extension()
                     .and_then(|extension| name.strip_suffix(extension))
             {
                 index.add(i, bare, self.literal);
-                // A file of WPT stands for all of its variants.
+                // A WPT file matches all of its variants.
                 if suite == WPT && !entry.is_pattern() {
                     index
                         .prefixes
@@ -321,7 +330,8 @@ impl EntryFile {
             .collect()
     }
 
-    /// Returns an entry's name within `suite`, or `None` if the entry cannot be about that suite.
+    /// Returns an entry's name relative to `suite`, or `None` if the entry cannot refer to that
+    /// suite.
     pub fn within<'a>(&self, suite: &str, entry: &'a Entry) -> Option<&'a str> {
         match &self.naming {
             Naming::Within(own) => (own == suite).then_some(&entry.text),
@@ -351,7 +361,7 @@ pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) ->
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
 const TEST262: &str = "test262";
-/// The directories of test262's own tests. They show that a name is about test262.
+/// The top-level directories of test262, which identify a name without a suite as a test262 test.
 pub(super) const TEST262_DIRS: [&str; 8] = [
     "annexB",
     "built-ins",
@@ -363,9 +373,11 @@ pub(super) const TEST262_DIRS: [&str; 8] = [
     "staging",
 ];
 
-/// Returns a name within a suite. Accepts `SUITE/NAME`, and `test/SUITE/NAME` as a shell completes it in a V8 tree. For
-/// test262, also accepts the forms that other runners use for its files: `test262/test/NAME`, `test/NAME` and `NAME`.
-/// The suite alone is the empty name, which stands for all of its tests.
+/// Returns a name relative to a suite.
+///
+/// Accepts `SUITE/NAME`, and `test/SUITE/NAME` as produced by tab completion in a V8 tree. For
+/// test262, also accepts the forms that other runners use: `test262/test/NAME`, `test/NAME` and
+/// `NAME`. The suite's name alone yields the empty string, which matches all of its tests.
 fn within<'a>(suite: &str, text: &'a str, test262_dirs: &[String]) -> Option<&'a str> {
     let text = text.strip_prefix("./").unwrap_or(text);
     let below = |text: &'a str| match text.strip_prefix(suite)? {
@@ -392,7 +404,7 @@ fn within<'a>(suite: &str, text: &'a str, test262_dirs: &[String]) -> Option<&'a
         .filter(in_test262)
 }
 
-/// Entries by the names of one suite's tests. The entries are indices into the file's entries.
+/// Maps the test names of one suite to indices into a file's entries.
 #[derive(Clone, Debug, Default)]
 pub struct Index {
     exact: HashMap<String, Vec<usize>>,
@@ -400,9 +412,9 @@ pub struct Index {
     globs: Vec<(Glob, String, usize)>,
 }
 
-/// Returns the patterns that a pattern with `**/` stands for, so that `**/` also matches no directory at all, as users
-/// usually mean it. A pattern with more than 4 of them, more than anybody writes, is left as it is.
-fn spellings(name: &str) -> Vec<String> {
+/// Expands a pattern into all spellings with and without each `**/`, so that `**/` also matches
+/// zero directories, as users expect. A pattern with more than 4 occurrences is returned unchanged.
+fn expand_globstars(name: &str) -> Vec<String> {
     const DEEP: &str = "**/";
     const MAX_DEEP_PARTS: usize = 4;
     let parts: Vec<&str> = name.split(DEEP).collect();
@@ -410,10 +422,10 @@ fn spellings(name: &str) -> Vec<String> {
     if deep == 0 || deep > MAX_DEEP_PARTS {
         return vec![name.into()];
     }
-    let spelling = |left_out: usize| {
+    let spelling = |omitted: usize| {
         let mut text = String::with_capacity(name.len());
         for (i, part) in parts.iter().enumerate() {
-            if i > 0 && left_out >> (i - 1) & 1 == 0 {
+            if i > 0 && omitted >> (i - 1) & 1 == 0 {
                 text.push_str(DEEP);
             }
             text.push_str(part);
@@ -428,14 +440,15 @@ impl Index {
         if literal {
             self.add_one(entry, name, literal);
         } else {
-            for name in spellings(name) {
+            for name in expand_globstars(name) {
                 self.add_one(entry, &name, literal);
             }
         }
     }
 
     fn add_one(&mut self, entry: usize, name: &str, literal: bool) {
-        // A directory stands for everything below it, and the suite alone for all of its tests.
+        // A directory matches everything below it, and the bare suite name matches all of its
+        // tests.
         let is_directory = name.is_empty() || !literal && name.ends_with('/');
         let below = if is_directory {
             format!("{name}*")
@@ -448,7 +461,8 @@ impl Index {
         if let Some(start) = start {
             self.prefixes.push((start.into(), entry));
         } else if !literal && name.contains('*') {
-            // As on the command line, `?` and `[` are special only beside a star.
+            // As on the command line, `?` and `[` are special only in a pattern that also contains
+            // `*`.
             let glob = Glob::new(name);
             self.globs
                 .push((glob.clone(), glob.literal_prefix(), entry));
@@ -457,8 +471,9 @@ impl Index {
         }
     }
 
-    /// Returns the entries that match a name: first those with the whole name, then prefixes and globs, each in the
-    /// file's order. An entry can occur twice because it is indexed in several spellings.
+    /// Returns the entries that match a name: exact matches first, then prefixes, then globs, each
+    /// in file order. An entry that is indexed under several spellings can be returned more than
+    /// once.
     fn find<'a>(&'a self, name: &'a str) -> impl Iterator<Item = usize> + 'a {
         let exact = self.exact.get(name).into_iter().flatten().copied();
         let prefixes = self
@@ -481,9 +496,9 @@ pub struct Layer {
     /// The file.
     pub file: Arc<EntryFile>,
     index: Index,
-    /// True if any entry has settings for its tests.
+    /// Whether any entry has settings for its tests.
     pub(super) has_settings: bool,
-    /// True if any entry is about subtests.
+    /// Whether any entry has a subtest expectation.
     pub(super) has_subtests: bool,
 }
 
@@ -499,8 +514,9 @@ impl Layer {
         }
     }
 
-    /// Returns the entries that apply to a test in one variant (an index into the run's variants) and mode (true:
-    /// strict). With `None`, returns the entries that apply to all variants and modes.
+    /// Returns the entries that apply to a test in one variant (an index into the run's variants)
+    /// and mode (true: strict). With `None`, returns the entries that apply to all variants and
+    /// modes.
     pub fn matching<'a>(
         &'a self,
         test: Subject<'a>,
@@ -514,23 +530,23 @@ impl Layer {
             _ => None,
         };
         entries
-            .filter(move |entry| entry.concerns(part))
+            .filter(move |entry| entry.applies_to(part))
             .chain(unlisted)
     }
 
-    /// Returns the entries that match a test in any variant and mode, as indices into the file's entries. One can occur
-    /// several times.
+    /// Returns the indices of the entries that match a test in any variant and mode. May contain
+    /// duplicates.
     pub fn entries_of<'a>(&'a self, test: Subject<'a>) -> impl Iterator<Item = usize> + 'a {
         let fits = move |i: &usize| {
             self.file
                 .entries
                 .get(*i)
-                .is_some_and(|entry| entry.fits_file_of(test) && !entry.excepts(test))
+                .is_some_and(|entry| entry.matches_extension_of(test) && !entry.exempts(test))
         };
         self.index.find(test.name).filter(fits)
     }
 
-    /// True if any entry applies to only some variants or modes of a test.
+    /// Returns whether any entry applies to only some variants or modes of a test.
     pub fn is_specific(&self, test: Subject<'_>) -> bool {
         self.entries_of(test)
             .filter_map(|i| self.file.entries.get(i))
@@ -621,7 +637,7 @@ mod tests {
         ] {
             assert_eq!(!found(&layer, name).is_empty(), matches, "{name}");
         }
-        assert_eq!(spellings(&"**/".repeat(9)).len(), 1);
+        assert_eq!(expand_globstars(&"**/".repeat(9)).len(), 1);
     }
 
     #[test]
@@ -657,7 +673,7 @@ mod tests {
         let general = Entry::new("a", 1, Outcomes::FAIL);
         file.entries = vec![
             Entry {
-                half: Some(Half::Strict),
+                strictness: Some(Strictness::Strict),
                 ..general.clone()
             },
             Entry {

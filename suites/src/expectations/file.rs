@@ -1,5 +1,5 @@
-//! A status file as it applies to one run: the rules that hold, joined as V8 joins them, and
-//! indexed by test name.
+//! A status file evaluated for one run: the rules that apply, merged as V8 merges them and indexed
+//! by test name.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -12,27 +12,29 @@ use crate::kit::unique;
 pub struct StatusFile {
     /// The file's path.
     pub path: PathBuf,
-    /// The rules in source order, without those of sections that do not hold in this run.
+    /// The rules in source order, excluding sections whose condition is false in this run.
     pub sources: Vec<SourceRule>,
     pub(super) always: Rules,
-    /// The rules of each of the run's variants, in their order.
+    /// The rules for each of the run's variants, by variant index.
     pub(super) per_variant: Vec<Rules>,
-    /// Rules for which it is unknown whether they hold, or what all of their words mean. They occur in trees that are
-    /// newer than the known versions. First the rules for all variants, then those of each of the run's variants.
-    pub(super) may: (Rules, Vec<Rules>),
+    /// Rules that may or may not apply, because their condition or one of their keywords is not
+    /// understood. These occur in trees newer than the supported versions. The first element holds
+    /// the rules for all variants, the second those for each of the run's variants.
+    pub(super) uncertain: (Rules, Vec<Rules>),
     pub(super) has_flags: bool,
-    /// True if its rules were added with the names of their tests. Rules that match no test are then among its warnings
-    /// already.
+    /// Whether the rules were matched to tests before they were added. If so, rules that match no
+    /// test have already been reported in `warnings`.
     pub is_resolved: bool,
-    /// Warnings, each with its file and line: words that are neither known nor flags, which V8 ignores
-    /// silently, and malformed lines.
+    /// Warnings, each with its file and line, about malformed lines and about outcomes that are
+    /// neither known keywords nor flags (which V8 silently ignores).
     pub warnings: Vec<String>,
-    /// What is not understood in a tree that is newer than the known versions, each with its file and line.
+    /// Unsupported constructs found in a tree newer than the supported versions, each with its file
+    /// and line.
     pub not_understood: Vec<String>,
 }
 
 impl StatusFile {
-    /// Creates a file without rules, for a kind of suite that finds the tests of each rule itself.
+    /// Creates an empty file, for suite kinds that match rules to tests themselves.
     pub fn resolved(path: &Path) -> Self {
         Self {
             path: path.into(),
@@ -54,12 +56,12 @@ impl StatusFile {
         self.sources.push(source);
     }
 
-    /// Returns the path of the file that has one of its rules.
+    /// Returns the path of the file that defines `rule`.
     pub fn path_of<'a>(&'a self, rule: &'a SourceRule) -> &'a Path {
         rule.file.as_deref().unwrap_or(&self.path)
     }
 
-    /// Returns the joined rules, each with its text and the index of its variant (`None`: all variants).
+    /// Returns the merged rules, each with its text and variant index (`None` for all variants).
     pub(super) fn rules(&self) -> Vec<(String, &Rule, Option<usize>)> {
         let always = self
             .always
@@ -101,7 +103,7 @@ impl StatusFile {
         )
     }
 
-    /// Returns the flags that rules give a test.
+    /// Returns the flags that the matching rules add to a test.
     pub fn flags(&self, test: &str, variant: Option<usize>) -> Vec<String> {
         if !self.has_flags {
             return Vec::new();
@@ -112,9 +114,10 @@ impl StatusFile {
         )
     }
 
-    /// Returns the rules for a test for which it is unknown whether they hold, or what all of their words mean.
+    /// Returns the rules that may apply to a test, because their condition or one of their keywords
+    /// is not understood.
     fn possibly_matching(&self, test: &str, variant: Option<usize>) -> impl Iterator<Item = &Rule> {
-        let (always, per_variant) = &self.may;
+        let (always, per_variant) = &self.uncertain;
         let of_variant = variant.and_then(|variant| per_variant.get(variant));
         let rules = [always]
             .into_iter()
@@ -123,24 +126,33 @@ impl StatusFile {
         rules.flat_map(move |rules| rules.matching(test))
     }
 
-    /// Returns the first rule that may apply to a test, with the reason why that is unknown.
-    pub fn doubt(&self, test: &str, variant: Option<usize>) -> Option<(&SourceRule, &str)> {
+    /// Returns the first rule that may apply to a test, and the reason why this is uncertain.
+    pub fn uncertain_rule(
+        &self,
+        test: &str,
+        variant: Option<usize>,
+    ) -> Option<(&SourceRule, &str)> {
         let source = |rule: &Rule| self.sources.get(*rule.sources.first()?);
         let rule = self.possibly_matching(test, variant).find_map(source)?;
         Some((rule, rule.unknown.as_deref().unwrap_or_default()))
     }
 
-    /// Returns the words of all rules that may apply to a test.
-    pub fn may(&self, test: &str, variant: Option<usize>) -> Outcomes {
+    /// Returns the combined outcomes of all rules that may apply to a test.
+    pub fn possible_outcomes(&self, test: &str, variant: Option<usize>) -> Outcomes {
         union(self.possibly_matching(test, variant))
     }
 
-    /// Returns the first rule that sets any of `words` for a test.
-    pub fn why(&self, test: &str, variant: Option<usize>, words: Outcomes) -> Option<&SourceRule> {
+    /// Returns the first rule that sets any of `keywords` for a test.
+    pub fn why(
+        &self,
+        test: &str,
+        variant: Option<usize>,
+        keywords: Outcomes,
+    ) -> Option<&SourceRule> {
         self.matching(test, variant)
             .flat_map(|rule| &rule.sources)
             .filter_map(|source| self.sources.get(*source))
-            .find(|source| source.outcomes.has(words))
+            .find(|source| source.outcomes.has(keywords))
     }
 }
 
@@ -148,29 +160,29 @@ fn union<'a>(rules: impl Iterator<Item = &'a Rule>) -> Outcomes {
     rules.fold(Outcomes::default(), |all, rule| all | rule.outcomes)
 }
 
-/// A rule as it stands in the file, for use in listings and warnings.
+/// A rule as written in the file, for use in listings and warnings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceRule {
     /// The rule's text: a test's name, or a prefix and `*`.
     pub rule: String,
     /// The condition of its section, as written.
     pub condition: String,
-    /// The conditions among its outcomes that hold, as written.
+    /// The conditions in the rule's outcome list that are true, as written.
     pub inner_conditions: Vec<String>,
     /// The rule's file, if that is not the suite's own status file.
     pub file: Option<PathBuf>,
-    /// The rule's line, from 1.
+    /// The rule's 1-based line number.
     pub line: usize,
-    /// The words that it sets in this run.
+    /// The outcomes and modifiers that the rule sets in this run.
     pub outcomes: Outcomes,
-    /// The flags that it gives in this run.
+    /// The flags that the rule adds in this run.
     pub flags: Vec<String>,
-    /// Why it is unknown whether the rule holds, or what all of its words mean.
+    /// If the rule's condition or one of its keywords is not understood, the reason.
     pub unknown: Option<String>,
 }
 
 impl SourceRule {
-    /// Creates a rule that has only words.
+    /// Creates a rule with outcomes but no flags.
     pub fn new(rule: &str, condition: &str, line: usize, outcomes: Outcomes) -> Self {
         Self {
             rule: rule.into(),
@@ -182,14 +194,14 @@ impl SourceRule {
     }
 }
 
-/// Rules with the same text, joined.
+/// The result of merging all rules with the same text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
-    /// The joined words.
+    /// The merged outcomes and modifiers.
     pub outcomes: Outcomes,
     /// Flags for the test (`--...` among the outcomes), in source order.
     pub flags: Vec<String>,
-    /// The rules that were joined, as indices into the file's source rules.
+    /// The rules that were merged, as indices into the file's source rules.
     pub sources: Vec<usize>,
 }
 
@@ -208,15 +220,15 @@ impl Rule {
 /// The rules for all variants, or for one variant.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Rules {
-    /// Rules by the test's whole name.
+    /// Rules keyed by exact test name.
     exact: HashMap<String, Rule>,
-    /// Rules by a prefix of the name, in the order of first mention.
+    /// Rules keyed by name prefix, in order of first appearance.
     prefixes: Vec<(String, Rule)>,
 }
 
 impl Rules {
-    /// Adds a section's rule. Rules with equal texts of the same kind (whole name or prefix) are joined; rules with
-    /// different texts are combined only at lookup. `join` combines the words of two rules with equal texts.
+    /// Adds a section's rule. A rule with the same text as an earlier one is merged with it, using
+    /// `join` to combine their outcomes. Rules with different texts are combined only at lookup.
     pub(super) fn add(&mut self, text: &str, rule: Rule, join: fn(Outcomes, Outcomes) -> Outcomes) {
         let joined = match text.strip_suffix('*') {
             None => self.exact.entry(text.into()).or_default(),
@@ -239,7 +251,7 @@ impl Rules {
         }
     }
 
-    /// Adds the words of a rule to those of the test with this very name.
+    /// Adds a rule's outcomes to the test with exactly this name.
     pub(super) fn add_exact(&mut self, name: &str, rule: Rule) {
         self.exact
             .entry(name.into())
@@ -259,7 +271,8 @@ impl Rules {
             .chain(prefixes.map(|(_, rule)| rule))
     }
 
-    /// Returns all rules with their texts: whole names in byte order, then prefixes with their star.
+    /// Returns all rules with their texts: exact names in byte order, then prefixes including their
+    /// `*`.
     pub(super) fn all(&self) -> Vec<(String, &Rule)> {
         let mut exact: Vec<_> = self
             .exact
@@ -274,7 +287,7 @@ impl Rules {
         exact.into_iter().chain(prefixes).collect()
     }
 
-    /// True if there are no rules.
+    /// Returns whether there are no rules.
     pub(super) fn is_empty(&self) -> bool {
         self.exact.is_empty() && self.prefixes.is_empty()
     }

@@ -1,18 +1,19 @@
-//! The expectations of JavaScriptCore's `test262-runner` (WebKit `JSTests/test262/expectations.yaml`): the tests that
-//! fail, each with the modes in which it fails. The format uses only two levels of YAML keys.
+//! Parses the expectations of JavaScriptCore's `test262-runner` (WebKit
+//! `JSTests/test262/expectations.yaml`), which list each failing test with the modes in which it
+//! fails. The format uses only two levels of YAML keys.
 
 use std::path::Path;
 
-use super::entries::{Entry, EntryFile, Half, Naming};
+use super::entries::{Entry, EntryFile, Naming, Strictness};
 use super::outcomes::Outcomes;
 use crate::syntax::python::{Diagnostic, Problem};
 
-/// The runner's exit code for a shell that a signal ended is this plus the signal's number.
-const SIGNALS: u32 = 128;
-/// The exit code for a shell that could not run the test or exceeded the time limit.
+/// For a shell killed by a signal, JSC's runner records this value plus the signal number.
+const SIGNAL_EXIT_BASE: u32 = 128;
+/// The exit code recorded when the shell could not run the test or timed out.
 const NOT_RUN: u32 = 1;
 
-/// Reads a file of JavaScriptCore's expectations.
+/// Parses a JavaScriptCore expectations file.
 ///
 /// # Errors
 /// A line in any other format, with its position.
@@ -37,10 +38,10 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
             let (mode, result) = content
                 .split_once(':')
                 .ok_or_else(|| refuse("expected `MODE: RESULT`"))?;
-            let half = match mode {
-                "default" => Some(Half::Sloppy),
-                "strict mode" => Some(Half::Strict),
-                // Such tests run in only one mode.
+            let strictness = match mode {
+                "default" => Some(Strictness::Sloppy),
+                "strict mode" => Some(Strictness::Strict),
+                // Module and raw tests run in only one mode, so the entry needs no restriction.
                 "module" | "raw" => None,
                 _ => {
                     return Err(refuse(
@@ -50,7 +51,7 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
             };
             let name = test.ok_or_else(|| refuse("expected `TEST:` before its modes"))?;
             file.entries.push(Entry {
-                half,
+                strictness,
                 ..Entry::new(name, number, outcomes(result.trim()))
             });
         }
@@ -63,7 +64,7 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
 fn outcomes(result: &str) -> Outcomes {
     match result.parse() {
         Ok(NOT_RUN) => Outcomes::FAIL | Outcomes::TIMEOUT,
-        Ok(code) if code > SIGNALS => Outcomes::CRASH,
+        Ok(code) if code > SIGNAL_EXIT_BASE => Outcomes::CRASH,
         _ => Outcomes::FAIL,
     }
 }
@@ -85,7 +86,7 @@ mod tests {
         let shown = |entry: &Entry| {
             format!(
                 "{} {} {} {:?}",
-                entry.line, entry.text, entry.outcomes, entry.half
+                entry.line, entry.text, entry.outcomes, entry.strictness
             )
         };
         let shown: Vec<String> = file(text).unwrap().entries.iter().map(shown).collect();

@@ -1,14 +1,15 @@
-//! JavaScriptCore's `JSTests/test262/config.yaml`: the tests that its runner skips, and the flags that features need.
+//! Parses JavaScriptCore's `JSTests/test262/config.yaml`, which lists the tests to skip and the
+//! flags that features need.
 //!
-//! The rules are those of WebKit's `Tools/Scripts/test262/Runner.pm` (`shouldSkip`, `getFeatureFlags`), with the
-//! `skip.conditions` of its successor (WebKit bug 314232).
+//! The rules are those of WebKit's `Tools/Scripts/test262/Runner.pm` (`shouldSkip`,
+//! `getFeatureFlags`), with the `skip.conditions` of its successor (WebKit bug 314232).
 
 use std::path::Path;
 
 use flotilla_messages::System;
 
 use super::entries::EntryFile;
-use super::skips::{feature_entry, imported, part_entry, warn_of_unread};
+use super::skips::{feature_entry, imported, part_entry, warn_about_ignored_keys};
 use crate::syntax::python::Problem;
 use crate::syntax::yaml::{self, Node, YamlError};
 
@@ -19,21 +20,21 @@ use crate::syntax::yaml::{self, Node, YamlError};
 pub fn read(path: &Path, text: &str) -> Result<EntryFile, Problem> {
     let mut reader = Reader {
         file: imported(path),
-        unread: Vec::new(),
+        ignored_keys: Vec::new(),
     };
     let read = yaml::parse(text).and_then(|document| reader.document(&document));
     if let Err((line, message)) = read {
         let before = text.split_inclusive('\n').take(line.saturating_sub(1));
         return Err(Problem::new(before.map(str::len).sum(), message));
     }
-    warn_of_unread(&mut reader.file, &reader.unread);
+    warn_about_ignored_keys(&mut reader.file, &reader.ignored_keys);
     Ok(reader.file)
 }
 
 struct Reader {
     file: EntryFile,
-    /// The keys that have no effect here, with their lines.
-    unread: Vec<(String, usize)>,
+    /// Unsupported keys, with their line numbers.
+    ignored_keys: Vec<(String, usize)>,
 }
 
 impl Reader {
@@ -42,7 +43,7 @@ impl Reader {
             match key.text()? {
                 "flags" => self.flags(value)?,
                 "skip" => self.skips(value)?,
-                other => self.unread.push((other.to_owned(), key.line)),
+                other => self.ignored_keys.push((other.to_owned(), key.line)),
             }
         }
         Ok(())
@@ -58,7 +59,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Reads `skip`, or one of its conditions that holds.
+    /// Reads the `skip` section, or one of its conditional blocks whose condition holds.
     fn skips(&mut self, skips: &Node) -> Result<(), YamlError> {
         for (key, value) in skips.pairs()? {
             match key.text()? {
@@ -83,14 +84,15 @@ impl Reader {
                     }
                 }
                 "if" => {}
-                other => self.unread.push((other.to_owned(), key.line)),
+                other => self.ignored_keys.push((other.to_owned(), key.line)),
             }
         }
         Ok(())
     }
 
-    /// Whether a condition is known to hold. Only the system is known here, and not its version, the kind of build or the
-    /// sanitizer. The tests of such a condition run, because a skip could hide a failure.
+    /// Whether a condition is known to hold. Only the operating system can be checked, not its
+    /// version, the build type or the sanitizer. Conditions on those are treated as false, because
+    /// a wrong skip could hide a failure.
     fn holds(&mut self, condition: &Node) -> Result<bool, YamlError> {
         let Some(clauses) = condition.get("if")? else {
             return Err((condition.line, "expected a condition with `if`".into()));
@@ -98,19 +100,19 @@ impl Reader {
         let mut unknown = Vec::new();
         for (key, value) in clauses.pairs()? {
             match key.text()? {
-                "os" if names_this_system(value)? => {}
+                "os" if includes_host_os(value)? => {}
                 "os" => return Ok(false),
                 other => unknown.push((other.to_owned(), key.line)),
             }
         }
         let is_known = unknown.is_empty();
-        self.unread.append(&mut unknown);
+        self.ignored_keys.append(&mut unknown);
         Ok(is_known)
     }
 }
 
-/// Whether a name, or a list of names, has the system on which this program runs.
-fn names_this_system(names: &Node) -> Result<bool, YamlError> {
+/// Whether a name, or a list of names, includes the host operating system.
+fn includes_host_os(names: &Node) -> Result<bool, YamlError> {
     let own: &[&str] = match System::HOST {
         System::Linux => &["linux"],
         System::Windows => &["windows", "win"],
@@ -148,7 +150,7 @@ mod tests {
         assert_eq!(entries, [(9, "test/a*")]);
         assert_eq!(
             file.warnings,
-            ["c.yaml:12: 'news', 'sanitizer' are not read"]
+            ["c.yaml:12: 'news', 'sanitizer' are ignored"]
         );
     }
 

@@ -1,8 +1,10 @@
-//! The expectations for one suite: its own status file, overridden by the layers given on top of it.
+//! The expectations for one suite: its status file, overridden by a stack of additional
+//! expectations files (layers).
 //!
-//! If a layer sets a test's outcome, it replaces the outcome set below it. So a layer can lift an expectation as well
-//! as add one (Chromium's `--additional-expectations` does the same). Words that are not outcomes (SLOW, HEAVY,
-//! NO_VARIANTS) and flags are added. Within one file, every rule that matches a test counts, as in V8.
+//! An outcome set by a layer replaces the outcome from lower layers, so a layer can remove an
+//! expectation as well as add one (like Chromium's `--additional-expectations`). Modifiers (SLOW,
+//! HEAVY, NO_VARIANTS) and flags accumulate instead. Within one file, every matching rule applies,
+//! as in V8.
 
 use std::path::Path;
 
@@ -14,7 +16,7 @@ use super::outcomes::Outcomes;
 use super::table::TestSettings;
 use crate::kit::unique;
 
-/// The expectations for one suite: its own status file, overridden by the layers given on top of it.
+/// The expectations for one suite: its status file and the layers that override it.
 #[derive(Clone, Debug, Default)]
 pub struct Expectations {
     /// The suite's own status file.
@@ -30,13 +32,13 @@ pub struct AppliedRule<'a> {
     pub rule: &'a str,
     /// The condition under which it holds, as written; empty if it always holds.
     pub condition: &'a str,
-    /// The file that contains it.
+    /// The file that contains the rule.
     pub file: &'a Path,
-    /// The rule's line, from 1.
+    /// The rule's 1-based line number.
     pub line: usize,
-    /// The words that it sets.
+    /// The outcomes and modifiers that the rule sets.
     pub outcomes: Outcomes,
-    /// The reason that the file's author gives.
+    /// The reason given in the file.
     pub reason: Option<&'a str>,
 }
 
@@ -48,24 +50,26 @@ impl Expectations {
         all.filter(|path| !path.as_os_str().is_empty())
     }
 
-    /// Returns the outcomes that hold for a test in every variant and mode. What holds in only some of them is left to
-    /// [`Self::outcomes_of`].
+    /// Returns the outcomes that apply to a test in every variant and mode. See
+    /// [`Self::outcomes_of`] for a specific variant and mode.
     pub fn outcomes(&self, test: Subject<'_>) -> Outcomes {
         self.outcomes_over(test, self.own.outcomes(test.name))
     }
 
-    /// As [`Self::outcomes`], with `own` in the place of what the status file says.
+    /// Like [`Self::outcomes`], but uses `own` instead of the status file's outcomes.
     pub fn outcomes_over(&self, test: Subject<'_>, own: Outcomes) -> Outcomes {
         let mut outcomes = self.layered(test, own, None);
-        // A layer may lift the SKIP in one variant or mode.
+        // A layer may remove the SKIP for one variant or mode, so the test must not be skipped as a
+        // whole.
         if outcomes.has(Outcomes::SKIP) && self.layers.iter().any(|layer| layer.is_specific(test)) {
             outcomes = outcomes.difference(Outcomes::SKIP);
         }
         outcomes
     }
 
-    /// Returns the outcomes of a test in one variant and mode. `general` is the result of [`Self::outcomes`], `variant`
-    /// is an index into the run's variants, and `strict` selects the strict mode.
+    /// Returns the outcomes of a test in one variant and mode. `general` is the result of
+    /// [`Self::outcomes`], `variant` is an index into the run's variants, and `strict` selects the
+    /// strict mode.
     pub fn outcomes_of(
         &self,
         test: Subject<'_>,
@@ -84,7 +88,8 @@ impl Expectations {
         )
     }
 
-    /// Returns what the layers make of the outcomes `below`, in general or in one variant and mode.
+    /// Applies the layers on top of the outcomes `below`, either in general or for one variant and
+    /// mode.
     pub fn layered(
         &self,
         test: Subject<'_>,
@@ -114,14 +119,14 @@ impl Expectations {
         })
     }
 
-    /// Whether any layer gives flags to tests by their features.
+    /// Whether any layer adds flags to tests based on their features.
     pub fn has_feature_flags(&self) -> bool {
         self.layers
             .iter()
             .any(|layer| !layer.file.feature_flags.is_empty())
     }
 
-    /// Returns the flags that layers give to a test with these features.
+    /// Returns the flags that the layers add to a test with these features.
     pub fn feature_flags(&self, features: &[String]) -> Vec<String> {
         let all = self
             .layers
@@ -143,20 +148,22 @@ impl Expectations {
         unique(flags)
     }
 
-    /// Returns what the layers expect of the subtests of a test in one variant, the lowest first.
+    /// Returns the subtest rules for a test in one variant, from lowest to highest precedence.
     pub fn subtest_rules(&self, test: Subject<'_>, variant: Option<usize>) -> Vec<SubtestRule> {
         let mut rules = Vec::new();
         let part = variant.map(|variant| (variant, false));
         for layer in self.layers.iter().filter(|layer| layer.has_subtests) {
             let mut entries: Vec<&Entry> = layer.matching(test, part).collect();
-            // A line about this test alone, or about one variant, overrides more general ones, wherever it stands.
+            // A line for this exact test, or for one variant, overrides more general lines
+            // regardless of their order.
             entries.sort_by_key(|entry| (!entry.is_pattern(), entry.variant.is_some(), entry.line));
             rules.extend(entries.iter().filter_map(|entry| entry.subtests.clone()));
         }
         rules
     }
 
-    /// Returns the settings of a test in one variant, or without a variant (`None`). Later entries override earlier ones.
+    /// Returns the settings of a test in one variant, or without a variant (`None`). Later entries
+    /// override earlier ones.
     pub fn settings(
         &self,
         test: Subject<'_>,
@@ -167,7 +174,7 @@ impl Expectations {
         let layers = self.layers.iter().filter(|layer| layer.has_settings);
         let mut settings = TestSettings::default();
         for layer in layers {
-            // The index finds whole names before patterns, whatever their order in the file.
+            // The index returns exact names before patterns, so restore the file order.
             let mut entries: Vec<&Entry> = layer.matching(test, part).collect();
             entries.sort_by_key(|entry| entry.line);
             for entry in entries {
@@ -177,31 +184,33 @@ impl Expectations {
         settings
     }
 
-    /// Returns the topmost rule or entry that sets any of `words` for a test. Returns `None` if a layer overrides
-    /// `words` without setting any of them.
+    /// Returns the topmost rule or entry that sets any of `keywords` for a test. Returns `None` if
+    /// a layer overrides `keywords` without setting any of them.
     pub fn why<'a>(
         &'a self,
         test: Subject<'a>,
         variant: Option<usize>,
         strict: bool,
-        words: Outcomes,
+        keywords: Outcomes,
     ) -> Option<AppliedRule<'a>> {
         let part = variant.map(|variant| (variant, strict));
         for layer in self.layers.iter().rev() {
             let in_force = layer_outcomes(layer, test, part);
-            // Words that an entry for the variant overrides are no reason.
-            let sought = words.difference(Outcomes::DECIDING.difference(in_force));
+            // Ignore outcomes that a variant-specific entry has overridden.
+            let sought = keywords.difference(Outcomes::DECIDING.difference(in_force));
             if let Some(entry) = layer
                 .matching(test, part)
                 .find(|entry| entry.outcomes.has(sought))
             {
                 return Some(AppliedRule::from_entry(entry, layer.file.path.as_path()));
             }
-            if in_force.has(Outcomes::DECIDING) && words.difference(Outcomes::DECIDING).is_empty() {
+            if in_force.has(Outcomes::DECIDING)
+                && keywords.difference(Outcomes::DECIDING).is_empty()
+            {
                 return None;
             }
         }
-        let rule = self.own.why(test.name, variant, words)?;
+        let rule = self.own.why(test.name, variant, keywords)?;
         Some(AppliedRule {
             rule: &rule.rule,
             condition: &rule.condition,
@@ -213,7 +222,8 @@ impl Expectations {
     }
 }
 
-/// Returns the words that a layer sets for a test. If entries name the variant, only these decide on its outcome.
+/// Returns the outcomes and modifiers that a layer sets for a test. Variant-specific entries
+/// override the outcome of general ones.
 fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>) -> Outcomes {
     let mut all = Outcomes::default();
     let mut of_variant = Outcomes::default();
@@ -264,7 +274,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::expectations::entries::{EntryFile, Half, Naming};
+    use crate::expectations::entries::{EntryFile, Naming, Strictness};
     use crate::expectations::{Reading, Syntax, Variables, Vocabulary};
 
     fn expectations(status: &str, layers: &[Vec<Entry>]) -> Expectations {
@@ -346,7 +356,7 @@ mod tests {
     #[test]
     fn one_mode_may_be_expected_otherwise_than_the_other() {
         let strict = Entry {
-            half: Some(Half::Strict),
+            strictness: Some(Strictness::Strict),
             ..entry("s/a", Outcomes::FAIL)
         };
         let all = expectations("[[ALWAYS, {'a': [SKIP]}]]", &[vec![strict]]);

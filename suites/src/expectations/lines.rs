@@ -1,4 +1,5 @@
-//! Status files of 2012 and before, which consist of lines instead of a Python literal.
+//! Parses the line-based status files that V8 used until 2012, before it switched to Python
+//! literals.
 //!
 //! ```text
 //! prefix mjsunit
@@ -8,11 +9,12 @@
 //! a/b: PASS, SKIP if ($mode == debug || $isolates)
 //! ```
 //!
-//! They are read as V8 3.14's `run-tests.py` reads them with its `old_statusfile.py`:
-//! - A rule is a whole name, or a prefix and `*`.
+//! The parser follows `old_statusfile.py`, as used by V8 3.14's `run-tests.py`:
+//! - A rule is an exact name, or a prefix followed by `*`.
 //! - `def` and `prefix` lines are ignored.
-//! - The outcomes that several sections set under one name are joined by the plain union.
-//! - `||` means the same as a comma among outcomes. `&&` binds no tighter than `||`, and `if` binds tighter than both.
+//! - Outcomes that several sections set for the same name are merged by plain union.
+//! - Between outcomes, `||` is equivalent to a comma. `&&` and `||` have the same precedence, and
+//!   `if` binds tighter than both.
 
 use flotilla_messages::nearest::{hint, nearest};
 
@@ -35,7 +37,7 @@ pub(super) fn read(
     reading: Reading<'_>,
 ) -> Result<StatusFile, Problem> {
     let mut section = ("ALWAYS".to_owned(), true);
-    // The last of several equal names in one section counts.
+    // If a name occurs more than once in a section, the last rule wins.
     let mut rules: Vec<(String, Rule, usize)> = Vec::new();
     let mut at = 0;
     for (i, line) in text.split_inclusive('\n').enumerate() {
@@ -99,7 +101,7 @@ pub(super) fn read(
     Ok(file)
 }
 
-/// Ends a section: joins its rules with those of earlier sections.
+/// Finishes a section by merging its rules with those of earlier sections.
 fn close(file: &mut StatusFile, rules: &mut Vec<(String, Rule, usize)>, condition: &str) {
     for (name, mut rule, line) in rules.drain(..) {
         rule.sources = vec![file.sources.len()];
@@ -109,7 +111,8 @@ fn close(file: &mut StatusFile, rules: &mut Vec<(String, Rule, usize)>, conditio
     }
 }
 
-/// True for `def NAME = ...` and `prefix PATH`, which only the runner before `run-tests.py` read.
+/// Returns whether a line is `def NAME = ...` or `prefix PATH`, which only the predecessor of
+/// `run-tests.py` used.
 fn is_ignored(line: &str) -> bool {
     let mut words = line.split_whitespace();
     match words.next() {
@@ -199,7 +202,7 @@ struct LineParser<'a> {
 }
 
 impl<'a> LineParser<'a> {
-    /// Returns the next token; empty at the end.
+    /// Returns the next token, or an empty string at the end.
     fn peek(&self) -> &'a str {
         self.tokens.get(self.next).map_or("", |(token, _)| token)
     }
@@ -350,7 +353,8 @@ fn holds(expr: &LineExpr, variables: &Variables) -> Result<bool, Problem> {
     })
 }
 
-/// Adds the words of an outcome expression to `found`. Calls `unknown` with each word that is not an outcome.
+/// Adds the outcomes of an expression to `found`. Calls `unknown` for each word that is not an
+/// outcome.
 fn outcomes(
     expr: &LineExpr,
     reading: Reading<'_>,
@@ -363,7 +367,7 @@ fn outcomes(
             outcomes(b, reading, found, unknown)
         }
         LineExprKind::If(then, condition) => {
-            // Both sides are read, so that a broken one is found whether or not the condition holds.
+            // Evaluate both sides, so that errors are reported whether or not the condition holds.
             let mut inner = Outcomes::default();
             outcomes(then, reading, &mut inner, unknown)?;
             if holds(condition, reading.variables)? {

@@ -1,13 +1,14 @@
-//! What a tree and its users expect of tests (V8 9.2 `tools/testrunner/local/statusfile.py`).
+//! Test expectations: which tests are skipped, slow or known to fail (V8 9.2
+//! `tools/testrunner/local/statusfile.py`).
 //!
-//! A status file is one Python literal: a list of `[condition, {rule: outcomes}]`. [`condition`]
-//! evaluates the conditions over the [`Variables`] of a run, [`file`](mod@file) has the joined
-//! rules, and [`outcomes`] has the words of a rule. Until 2012, status files had a line-based
-//! syntax of their own ([`lines`]).
+//! The primary source is a suite's status file, a Python literal that lists `[condition, {rule:
+//! outcomes}]` sections. [`condition`] evaluates the conditions against the run's [`Variables`],
+//! [`file`](mod@file) holds the merged rules, and [`outcomes`] defines the keywords that a rule can
+//! set. Until 2012, status files used a line-based syntax ([`lines`]).
 //!
-//! Files given with `--expectations` may have other formats too ([`table`], [`plain`], [`jsc`],
-//! [`deno`], [`skips`]). All of them become [`entries`], which may also have [`TestSettings`]; [`layers`] puts
-//! them on top of a suite's own status file.
+//! Files passed to `--expectations` may also be in other formats ([`table`], [`plain`], [`jsc`],
+//! [`deno`], [`skips`]). All of them are converted to [`entries`], which may carry
+//! [`TestSettings`], and [`layers`] applies them on top of the suite's status file.
 
 use std::path::Path;
 
@@ -39,7 +40,7 @@ pub use table::TestSettings;
 
 /// The format of an expectations file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Form {
+enum FileFormat {
     /// A V8 status file.
     Status,
     /// `[[expect]]` tables.
@@ -48,7 +49,7 @@ enum Form {
     Plain,
     /// The format of JavaScriptCore's test262 runner.
     Jsc,
-    /// Deno's list of Node's tests.
+    /// Deno's list of Node.js tests.
     Deno,
     /// QuickJS's `test262.conf`.
     QuickJsSkips,
@@ -60,23 +61,24 @@ enum Form {
     HermesSkips,
 }
 
-/// Returns a file's format, by a line that only one format has, by its extension, or by its first significant line.
-fn form(path: &Path, text: &str) -> Form {
+/// Detects a file's format from a line that is unique to one format, else from its extension, else
+/// from its first significant line.
+fn form(path: &Path, text: &str) -> FileFormat {
     for line in text.lines().map(str::trim_end) {
         match line {
-            "[features]" | "[exclude]" => return Form::QuickJsSkips,
-            "skip:" | "flags:" => return Form::JscSkips,
-            "[ignored]" => return Form::BoaSkips,
-            _ if line.contains("skip_list\":") => return Form::HermesSkips,
+            "[features]" | "[exclude]" => return FileFormat::QuickJsSkips,
+            "skip:" | "flags:" => return FileFormat::JscSkips,
+            "[ignored]" => return FileFormat::BoaSkips,
+            _ if line.contains("skip_list\":") => return FileFormat::HermesSkips,
             _ => {}
         }
     }
     match path.extension().and_then(|extension| extension.to_str()) {
-        Some("status") => return Form::Status,
-        Some("toml") => return Form::Table,
-        Some("txt" | "list") => return Form::Plain,
-        Some("yaml" | "yml") => return Form::Jsc,
-        Some("jsonc") => return Form::Deno,
+        Some("status") => return FileFormat::Status,
+        Some("toml") => return FileFormat::Table,
+        Some("txt" | "list") => return FileFormat::Plain,
+        Some("yaml" | "yml") => return FileFormat::Jsc,
+        Some("jsonc") => return FileFormat::Deno,
         _ => {}
     }
     let mut lines = text
@@ -84,27 +86,28 @@ fn form(path: &Path, text: &str) -> Form {
         .map(str::trim)
         .filter(|line| !(line.is_empty() || line.starts_with('#')));
     match lines.next() {
-        Some(line) if line == "{" || line.starts_with("{\"") => Form::Deno,
-        Some("---") => Form::Jsc,
-        Some(line) if line.starts_with("[[expect") => Form::Table,
+        Some(line) if line == "{" || line.starts_with("{\"") => FileFormat::Deno,
+        Some("---") => FileFormat::Jsc,
+        Some(line) if line.starts_with("[[expect") => FileFormat::Table,
         Some(line) if line == "[" || line.starts_with("[[") || line.starts_with("[ALWAYS") => {
-            Form::Status
+            FileFormat::Status
         }
-        _ => Form::Plain,
+        _ => FileFormat::Plain,
     }
 }
 
-/// Returns whether a plain list with this name would be read as one.
+/// Returns whether a file with this name can be recognized as a plain list.
 pub fn may_be_plain_list(path: &Path) -> bool {
-    form(path, "") == Form::Plain
+    form(path, "") == FileFormat::Plain
 }
 
-/// The name of a project's own list of known failures, unless it has chosen another.
+/// The default name of a project's list of known failures.
 pub const KNOWN_FAILURES: &str = "known-failures.txt";
-/// The file in which QuickJS lists the tests that fail. It reads as a plain list, but belongs to QuickJS' own runner.
+/// QuickJS's list of failing tests. It is parsed as a plain list, but QuickJS's upstream runner
+/// maintains it.
 pub const QUICKJS_ERRORS: &str = "test262_errors.txt";
 
-/// What a given file is for.
+/// The option through which a file was specified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// `--expectations`
@@ -113,19 +116,20 @@ pub(crate) enum Purpose {
     Skips,
 }
 
-/// Reads a file of expectations or skips. If the file is named after a suite, as in `SUITE.status` or `SUITE.expect.toml`, it
-/// contains names within that suite, like the suites' own files. In any other file, names begin with the suite.
+/// Parses an expectations file or skip list. If the file is named after a suite, as in
+/// `SUITE.status` or `SUITE.expect.toml`, its test names are relative to that suite. In any other
+/// file, names start with the suite.
 ///
 /// # Errors
 /// A syntax error or invalid content, with its position.
-pub(crate) fn read_given(
+pub(crate) fn read_user_file(
     path: &Path,
     text: &str,
     suites: &[&str],
     reading: Reading<'_>,
     purpose: Purpose,
 ) -> Result<EntryFile, OpenError> {
-    // Some editors begin a file with a mark of its encoding.
+    // Some editors write a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let name = path
         .file_name()
@@ -141,36 +145,39 @@ pub(crate) fn read_given(
     let located = |problem: Problem| problem.located(path, text);
     let form = form(path, text);
     let file = match form {
-        Form::Jsc | Form::Deno | Form::Status | Form::Table if purpose == Purpose::Skips => {
-            Err(located(Problem::new(0, "this is no list of tests to skip")))
+        FileFormat::Jsc | FileFormat::Deno | FileFormat::Status | FileFormat::Table
+            if purpose == Purpose::Skips =>
+        {
+            Err(located(Problem::new(0, "this file is not a skip list")))
         }
-        Form::Plain if purpose == Purpose::Skips => plain::read_skips(path, text, naming),
-        Form::Status => {
+        FileFormat::Plain if purpose == Purpose::Skips => plain::read_skips(path, text, naming),
+        FileFormat::Status => {
             StatusFile::read(path, text, reading).map(|file| EntryFile::from_status(&file, naming))
         }
-        Form::Table => table::read(path, text, naming, reading, &table::no_setup),
-        Form::Plain => plain::read(path, text, naming).map(|mut file| {
-            file.find_variants(reading.selected);
+        FileFormat::Table => table::read(path, text, naming, reading, &table::no_setup),
+        FileFormat::Plain => plain::read(path, text, naming).map(|mut file| {
+            file.resolve_variants(reading.selected);
             EntryFile {
                 plain: true,
                 is_imported: name == QUICKJS_ERRORS,
                 ..file
             }
         }),
-        Form::Deno => deno::read(path, text),
-        Form::Jsc => jsc::read(path, text, naming).map(|file| EntryFile {
+        FileFormat::Deno => deno::read(path, text),
+        FileFormat::Jsc => jsc::read(path, text, naming).map(|file| EntryFile {
             is_imported: true,
             ..file
         }),
-        Form::QuickJsSkips => Ok(skips::quickjs(path, text)),
-        Form::JscSkips => jsc_config::read(path, text).map_err(located),
-        Form::BoaSkips => skips::boa(path, text).map_err(located),
-        Form::HermesSkips => skips::hermes(path, text).map_err(located),
+        FileFormat::QuickJsSkips => Ok(skips::quickjs(path, text)),
+        FileFormat::JscSkips => jsc_config::read(path, text).map_err(located),
+        FileFormat::BoaSkips => skips::boa(path, text).map_err(located),
+        FileFormat::HermesSkips => skips::hermes(path, text).map_err(located),
     };
-    // The other forms are guesses: any file with such an extension or such a first line is taken for one.
+    // Some formats are only guessed from the extension or the first line. For those, a parse error
+    // may mean that the guess was wrong, so it is reported as an unsupported format.
     let is_certain = match form {
-        Form::Plain | Form::Deno | Form::Jsc => false,
-        Form::Table => text.contains("[[expect"),
+        FileFormat::Plain | FileFormat::Deno | FileFormat::Jsc => false,
+        FileFormat::Table => text.contains("[[expect"),
         _ => true,
     };
     file.map_err(if is_certain {
@@ -187,16 +194,16 @@ mod tests {
     #[test]
     fn a_files_name_or_beginning_says_its_form() {
         let form = |name: &str, text: &str| form(Path::new(name), text);
-        assert_eq!(form("a.status", "x"), Form::Status);
-        assert_eq!(form("a.toml", "[\n"), Form::Table);
-        assert_eq!(form("a.txt", "[a]*"), Form::Plain);
-        assert_eq!(form("known", "# c\n\n[\n[ALWAYS, {"), Form::Status);
-        assert_eq!(form("known", "[[ALWAYS, {}]]"), Form::Status);
-        assert_eq!(form("known", "# c\n[[expect]]\n"), Form::Table);
-        assert_eq!(form("known", "[ab]*/x FAIL"), Form::Plain);
-        assert_eq!(form("expectations.yaml", "# c\n---\n"), Form::Jsc);
-        assert_eq!(form("known", "# c\n---\n"), Form::Jsc);
-        assert_eq!(form("known", ""), Form::Plain);
+        assert_eq!(form("a.status", "x"), FileFormat::Status);
+        assert_eq!(form("a.toml", "[\n"), FileFormat::Table);
+        assert_eq!(form("a.txt", "[a]*"), FileFormat::Plain);
+        assert_eq!(form("known", "# c\n\n[\n[ALWAYS, {"), FileFormat::Status);
+        assert_eq!(form("known", "[[ALWAYS, {}]]"), FileFormat::Status);
+        assert_eq!(form("known", "# c\n[[expect]]\n"), FileFormat::Table);
+        assert_eq!(form("known", "[ab]*/x FAIL"), FileFormat::Plain);
+        assert_eq!(form("expectations.yaml", "# c\n---\n"), FileFormat::Jsc);
+        assert_eq!(form("known", "# c\n---\n"), FileFormat::Jsc);
+        assert_eq!(form("known", ""), FileFormat::Plain);
     }
 
     #[test]
@@ -211,7 +218,7 @@ mod tests {
             syntax: Syntax::Python,
             keywords: None,
         };
-        let file = read_given(
+        let file = read_user_file(
             Path::new("s.status"),
             "[\n['brand_new', {'a': [FAIL]}],\n]",
             &["s"],
@@ -241,7 +248,7 @@ mod tests {
             keywords: None,
         };
         let naming = |name: &str, text: &str| {
-            read_given(
+            read_user_file(
                 Path::new(name),
                 text,
                 &["s", "t"],

@@ -1,11 +1,12 @@
-//! The words of a status file.
+//! The keywords of status files: outcomes such as FAIL, and modifiers such as SLOW.
 
 use std::fmt;
 
 use flotilla_messages::Outcome;
 
 bitflags::bitflags! {
-    /// A set of status file words: outcomes and modifiers. The name of each flag is the word that files use.
+    /// A set of status file keywords (outcomes and modifiers). Each flag is named after its
+    /// keyword.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Outcomes: u32 {
         /// The test is expected to pass.
@@ -16,33 +17,36 @@ bitflags::bitflags! {
         const CRASH = 1 << 2;
         /// The test does not run.
         const SKIP = 1 << 3;
-        /// The test is slow: it starts first and gets four times the time limit.
+        /// The test is slow: it starts first, and its timeout is four times as long.
         const SLOW = 1 << 4;
-        /// The test needs much memory or many threads: only a few such tests run at once.
+        /// The test needs a lot of memory or many threads, so only a few such tests run
+        /// concurrently.
         const HEAVY = 1 << 5;
-        /// The test is expected to fail, and the failure is correct.
+        /// The test is expected to fail, and nobody intends to fix the failure.
         const FAIL_OK = 1 << 6;
-        /// Only the variant `default` makes sense for the test.
+        /// The test runs only in the variant `default`.
         const NO_VARIANTS = 1 << 7;
         /// test262: the test is expected to fail in sloppy mode.
         const FAIL_SLOPPY = 1 << 8;
         /// test262: the test is expected to throw the right error in the wrong phase.
         const FAIL_PHASE_ONLY = 1 << 9;
-        /// The test is expected to exceed its time limit.
+        /// The test is expected to time out.
         const TIMEOUT = 1 << 10;
-        /// The expected outcome is correct. Beside FAIL, this means that nobody intends to fix the failure.
+        /// The expected outcome is acceptable. Combined with FAIL, this means that nobody intends
+        /// to fix the failure.
         const OKAY = 1 << 11;
-        /// Only the variants `default` and `turbofan` make sense for the test, with special flags.
+        /// The test runs only in the variants `default` and `turbofan`, with special flags.
         const FAST_VARIANTS = 1 << 12;
-        /// The test is unreliable (V8 3.19 to 5.1). This is a remark that affects only `--flaky-tests`.
+        /// The test is unreliable (V8 3.19 to 5.1). Affects only `--flaky-tests`.
         const FLAKY = 1 << 13;
-        /// The number fuzzer should rarely choose the test (V8 13.8). This is a remark.
+        /// The number fuzzer should rarely choose the test (V8 13.8). Informational only.
         const FUZZ_RARE = 1 << 14;
     }
 }
 
-/// The words that only one vocabulary has, with the versions of V8 that accept them if messages should name these.
-const LIMITED: [(&str, Vocabulary, Option<&str>); 8] = [
+/// The keywords that exist in only one vocabulary, each with the V8 versions to mention in
+/// messages, if any.
+const VERSION_SPECIFIC: [(&str, Vocabulary, Option<&str>); 8] = [
     ("FAIL_PHASE_ONLY", Vocabulary::Modern, None),
     ("FAST_VARIANTS", Vocabulary::Classic, Some("V8 until 6.5")),
     ("FLAKY", Vocabulary::Classic, Some("V8 3.19 to 5.1")),
@@ -56,20 +60,20 @@ const LIMITED: [(&str, Vocabulary, Option<&str>); 8] = [
 /// The vocabulary of a tree's status files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Vocabulary {
-    /// The words of V8 6 and later.
+    /// The keywords of V8 6 and later.
     Modern,
-    /// The words of V8 3 to 5: TIMEOUT is an outcome that can be expected; FAIL_OK and PASS_OR_FAIL stand for two words
-    /// each.
+    /// The keywords of V8 3 to 5. TIMEOUT is a valid expected outcome, and FAIL_OK and PASS_OR_FAIL
+    /// each expand to two keywords.
     Classic,
 }
 
 impl Vocabulary {
-    /// Returns the set that `word` stands for, or `None` if this vocabulary lacks the word.
+    /// Parses a keyword. Returns `None` if it is not in this vocabulary.
     pub fn word(self, word: &str) -> Option<Outcomes> {
         match (self, word) {
             (Self::Classic, "FAIL_OK") => Some(Outcomes::FAIL | Outcomes::OKAY),
             (Self::Classic, "PASS_OR_FAIL") => Some(Outcomes::PASS | Outcomes::FAIL),
-            _ if LIMITED
+            _ if VERSION_SPECIFIC
                 .iter()
                 .any(|(name, only, _)| *name == word && *only != self) =>
             {
@@ -79,7 +83,7 @@ impl Vocabulary {
         }
     }
 
-    /// Returns every word of this vocabulary.
+    /// Returns every keyword in this vocabulary.
     pub fn words(self) -> impl Iterator<Item = &'static str> {
         let all = Outcomes::words().chain(["PASS_OR_FAIL"]);
         all.filter(move |word| self.word(word).is_some())
@@ -87,10 +91,11 @@ impl Vocabulary {
 }
 
 impl Outcomes {
-    /// The test is [`Self::FLAKY`] by this machine's history alone. No file has a word for this.
+    /// The test is [`Self::FLAKY`] only because of this machine's history. This flag has no
+    /// keyword.
     pub const FLAKY_IN_HISTORY: Self = Self::from_bits_retain(1 << 31);
 
-    /// Returns what the files alone say.
+    /// Removes the flags that come from history rather than from files.
     #[must_use]
     pub fn without_history(self) -> Self {
         if self.has(Self::FLAKY_IN_HISTORY) {
@@ -100,18 +105,20 @@ impl Outcomes {
         }
     }
 
-    /// Returns the versions that accept `word`, or `None` if the word is not limited to some versions.
-    pub fn known_to(word: &str) -> Option<&'static str> {
-        let (.., versions) = LIMITED.iter().find(|(name, ..)| *name == word)?;
+    /// Returns the V8 versions that accept `word`, or `None` if it is not limited to specific
+    /// versions.
+    pub fn supporting_versions(word: &str) -> Option<&'static str> {
+        let (.., versions) = VERSION_SPECIFIC.iter().find(|(name, ..)| *name == word)?;
         *versions
     }
 
-    /// Returns every word, whichever version accepts it.
+    /// Returns the keywords of all versions.
     pub fn words() -> impl Iterator<Item = &'static str> {
         Self::all().iter_names().map(|(name, _)| name)
     }
 
-    /// The words that set a test's outcome or skip it. A layer with any of them replaces all of them from below.
+    /// The keywords that set a test's outcome or skip it. A layer that sets any of them replaces
+    /// all of them from lower layers.
     pub const DECIDING: Self = Self::PASS
         .union(Self::FAIL)
         .union(Self::CRASH)
@@ -122,18 +129,19 @@ impl Outcomes {
         .union(Self::FAIL_PHASE_ONLY)
         .union(Self::OKAY);
 
-    /// True if this set contains any word of `other`.
+    /// Returns whether this set contains any keyword of `other`.
     pub fn has(self, other: Self) -> bool {
         self.intersects(other)
     }
 
-    /// True if V8 calls the test "flaky": PASS and FAIL, without CRASH. FAIL_OK does not count as FAIL.
+    /// Returns whether V8 calls the test "flaky": PASS and FAIL, without CRASH. FAIL_OK does not
+    /// count as FAIL.
     pub fn is_pass_or_fail(self) -> bool {
         self.has(Self::PASS) && self.has(Self::FAIL) && !self.has(Self::CRASH | Self::OKAY)
     }
 
-    /// Returns the outcomes that are as expected, in V8's order; never empty. FAIL_SLOPPY means FAIL unless the test
-    /// runs in strict mode.
+    /// Returns the expected outcomes, in V8's order. The result is never empty. FAIL_SLOPPY means
+    /// FAIL unless the test runs in strict mode.
     pub fn expected(self, strict: bool) -> Vec<Outcome> {
         if self.has(Self::FAIL_SLOPPY) && !strict {
             return vec![Outcome::Fail];
@@ -148,14 +156,16 @@ impl Outcomes {
         if self.has(Self::TIMEOUT) {
             expected.push(Outcome::Timeout);
         }
-        // Modifiers alone, or PASS with modifiers (PASS, SLOW), mean the same as no rule: the test passes.
+        // Modifiers alone, or PASS with modifiers (PASS, SLOW), mean the same as no rule: the test
+        // passes.
         if expected.is_empty() || self.has(Self::PASS) {
             expected.push(Outcome::Pass);
         }
         expected
     }
 
-    /// Adds these words to those `below`. [Deciding](Self::DECIDING) words replace all deciding ones there.
+    /// Applies this set on top of `below`. Any [deciding](Self::DECIDING) keyword here replaces all
+    /// deciding keywords in `below`.
     pub(super) fn over(self, mut below: Self) -> Self {
         if self.has(Self::DECIDING) {
             below.remove(Self::DECIDING);
@@ -163,23 +173,23 @@ impl Outcomes {
         below | self
     }
 
-    /// True if the set contains PASS, but neither FAIL nor FAIL_OK.
-    fn lone_pass(self) -> bool {
+    /// Returns whether the set contains PASS, but neither FAIL nor FAIL_OK.
+    fn is_lone_pass(self) -> bool {
         self.has(Self::PASS) && !self.has(Self::FAIL | Self::FAIL_OK)
     }
 
-    /// Joins the words that two sections set under one rule. The result is the union, but a lone PASS gives way to a
-    /// FAIL (V8 9.2 `_ParseOutcomeList`: the PASS in `PASS, SLOW` states the default, and must not turn a FAIL
-    /// elsewhere into a flaky expectation).
+    /// Merges the keywords that two sections set for the same rule. The result is the union, except
+    /// that FAIL overrides a lone PASS (V8 9.2 `_ParseOutcomeList`: the PASS in `PASS, SLOW` only
+    /// restates the default, and must not turn a FAIL elsewhere into a flaky expectation).
     #[must_use]
     pub fn join(self, other: Self) -> Self {
         let fails = |set: Self| set.has(Self::FAIL | Self::FAIL_OK);
-        let mine = if self.lone_pass() && fails(other) {
+        let mine = if self.is_lone_pass() && fails(other) {
             self.difference(Self::PASS)
         } else {
             self
         };
-        let others = if other.lone_pass() && fails(mine) {
+        let others = if other.is_lone_pass() && fails(mine) {
             other.difference(Self::PASS)
         } else {
             other
@@ -188,7 +198,7 @@ impl Outcomes {
     }
 }
 
-/// Formats the words, separated by commas.
+/// Formats the keywords, separated by commas.
 impl fmt::Display for Outcomes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let words: Vec<&str> = self.iter_names().map(|(word, _)| word).collect();
@@ -221,7 +231,8 @@ mod tests {
         ] {
             assert_eq!(set(one).join(set(other)), set(joined), "{one} + {other}");
         }
-        // Only a PASS in the same set as a FAIL is kept. A lone PASS is also dropped when it is joined last.
+        // Only a PASS in the same set as a FAIL is kept. A lone PASS is also dropped when it is
+        // joined last.
         assert_eq!(set("PASS").join(set("FAIL")).join(set("PASS")), set("FAIL"));
     }
 

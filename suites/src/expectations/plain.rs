@@ -1,10 +1,12 @@
-//! Plain lists of tests, one per line, as developers of engines keep them.
+//! Plain lists with one test per line, as commonly kept by engine developers.
 //!
-//! A line consists of a test's name or a pattern, followed by the expected outcomes. Without outcomes, the test is
-//! expected to fail. A name in double quotes is that of one test, whatever it contains ([`written`]). After a name, a
-//! variant and a mode may stand in brackets, as reports print them: `v/a (stress) FAIL`. Lines that
-//! QuickJS's `run-test262` writes (`test262/test/x.js:12: strict mode: Error`) are also understood. Lines with `::`
-//! are about [`subtests`].
+//! A line consists of a test name or pattern, followed by the expected outcomes. Without outcomes,
+//! the test is expected to fail. A name in double quotes is taken literally ([`written`]). The name
+//! may be followed by a variant and a mode in parentheses, as reports print them: `v/a (stress)
+//! FAIL`.
+//!
+//! Lines written by QuickJS's `run-test262` (`test262/test/x.js:12: strict mode: Error`) are also
+//! supported. Lines with `::` refer to [`subtests`].
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,25 +18,26 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::subtests::WPT;
 use flotilla_messages::untrusted::is_harmful;
 
-use super::entries::{Entry, EntryFile, Half, Layer, Naming, Subject, TEST262_DIRS};
+use super::entries::{Entry, EntryFile, Layer, Naming, Strictness, Subject, TEST262_DIRS};
 use super::outcomes::Outcomes;
 use super::subtests::{self, SubtestLine};
 use crate::syntax::python::{Diagnostic, Problem};
 
-/// What begins the name of a feature of test262, in place of a test: `feature:Temporal SKIP`.
+/// The prefix that marks a name as a test262 feature rather than a test: `feature:Temporal SKIP`.
 const FEATURE: &str = "feature:";
-/// The error for any other expectation about a feature.
+/// The error for a feature with any expectation other than an unconditional SKIP.
 pub(super) const ONLY_SKIP: &str =
     "the tests of a feature can only have the outcome SKIP, in all variants and modes";
 
-/// Words that restrict an entry to one mode of a test.
-const MODES: [(&str, Half); 3] = [
-    ("strict", Half::Strict),
-    ("sloppy", Half::Sloppy),
-    ("default", Half::Sloppy),
+/// Keywords that restrict an entry to one mode of a test.
+const MODES: [(&str, Strictness); 3] = [
+    ("strict", Strictness::Strict),
+    ("sloppy", Strictness::Sloppy),
+    ("default", Strictness::Sloppy),
 ];
 
-/// Returns the set that a word of a list or a table stands for, whichever version accepts it. Case is ignored.
+/// Parses a keyword in a list or table, ignoring case. The keywords of all V8 versions are
+/// accepted.
 pub fn word(word: &str) -> Option<Outcomes> {
     match word.to_ascii_uppercase().as_str() {
         "PASS_OR_FAIL" | "FLAKY" => Some(Outcomes::PASS | Outcomes::FAIL),
@@ -42,7 +45,8 @@ pub fn word(word: &str) -> Option<Outcomes> {
     }
 }
 
-/// Returns the error message for an unknown word, with the nearest known word and a list of all words.
+/// Returns the error message for an unknown keyword, with a suggestion and the list of valid
+/// keywords.
 pub fn unknown_word(word: &str) -> String {
     let known: Vec<&str> = Outcomes::words().chain(["PASS_OR_FAIL"]).collect();
     let near = nearest(word, known.iter().copied());
@@ -53,14 +57,14 @@ pub fn unknown_word(word: &str) -> String {
     )
 }
 
-/// Returns a test's full name as a list must have it, so that it is read as this test alone: in quotes unless its plain
-/// form has no other meaning.
+/// Formats a test's full name for a list, quoting it if it could otherwise be parsed as anything
+/// but this one test.
 pub fn written(name: &str) -> Cow<'_, str> {
     let is_special = |c: char| c == '*' || c.is_whitespace() || is_harmful(c);
     let may_be_other = name.starts_with(['"', '#', '[', '.'])
         || name.ends_with(['/', ':'])
         || is_configuration(name)
-        // In these forms, people write the names of files.
+        // These forms would be parsed as file names.
         || name.ends_with(".js")
         || name.ends_with(".mjs")
         || name.starts_with(FEATURE) || name.starts_with("test/")
@@ -76,15 +80,16 @@ pub fn written(name: &str) -> Cow<'_, str> {
 /// Reads a plain list.
 ///
 /// # Errors
-/// A word after a name that is not an outcome, or a line of a configuration file, with its position.
+/// A name is followed by something other than an outcome, or a line looks like part of a
+/// configuration file. The error includes the position.
 pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
     read_with(path, text, naming, entry)
 }
 
-/// Reads a list of tests to skip: a test, a directory, a pattern or a feature on each line.
+/// Reads a skip list, which has one test, directory, pattern or feature per line.
 ///
 /// # Errors
-/// A line with more than that, with its position.
+/// A line contains anything else. The error includes the position.
 pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
     let skip = |line: &str, number| {
         let Some(name) = name_in(line) else {
@@ -96,7 +101,7 @@ pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, 
         {
             return Err(Problem::new(
                 after + at,
-                "expected nothing but a comment after the name of a test to skip",
+                "only a comment may follow the name of a test to skip",
             ));
         }
         let named = entry(&line[..after], number)?;
@@ -112,17 +117,19 @@ pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, 
     })
 }
 
-/// Reads a list, each of whose lines `entry` reads.
+/// Reads a list, using `entry` to parse each line.
 fn read_with(
     path: &Path,
     text: &str,
     naming: Naming,
     entry: impl Fn(&str, usize) -> Result<Option<Entry>, Problem>,
 ) -> Result<EntryFile, Diagnostic> {
-    // Such a file lists tests to skip as well, which would be taken for tests that must fail.
+    // Reject configuration files: they also list tests to skip, which would be misread as tests
+    // that must fail.
     if let Some(line) = text.split('\n').find(|line| is_configuration(line)) {
         let at = line.as_ptr() as usize - text.as_ptr() as usize;
-        let message = "expected a test: a plain list has no lines `[section]` or `key=value`";
+        let message =
+            "expected a test: a plain list cannot contain `[section]` or `key=value` lines";
         return Err(Problem::new(at, message).located(path, text));
     }
     let mut file = EntryFile::new(path, naming);
@@ -133,7 +140,7 @@ fn read_with(
         })?;
         if let Some(entry) = entry {
             match entry.text.strip_prefix(FEATURE) {
-                Some(_) if entry.outcomes != Outcomes::SKIP || entry.half.is_some() => {
+                Some(_) if entry.outcomes != Outcomes::SKIP || entry.strictness.is_some() => {
                     return Err(Problem::new(start, ONLY_SKIP).located(path, text));
                 }
                 Some(feature) => file.features.add(feature, entry.clone()),
@@ -145,8 +152,8 @@ fn read_with(
     Ok(file)
 }
 
-/// True for `[section]` and `key=value`, as in QuickJS's `test262.conf`. A pattern such as `[ab]*/[cd]`, and a test with
-/// `=` after its suite, are neither.
+/// Returns whether a line has the form `[section]` or `key=value`, as in QuickJS's `test262.conf`.
+/// Patterns such as `[ab]*/[cd]` and test names such as `suite/a=b` do not count.
 fn is_configuration(line: &str) -> bool {
     let line = line.split('#').next().unwrap_or_default().trim();
     let is_section = line.starts_with('[') && line.ends_with(']') && !line.contains('*');
@@ -160,8 +167,8 @@ fn is_configuration(line: &str) -> bool {
             .is_some_and(|(key, _)| is_key(key.trim_end()))
 }
 
-/// Returns the words of a line, each with its byte offset in the line, up to a comment: a `#` at the line's start or
-/// after whitespace.
+/// Splits a line on whitespace and returns each word with its byte offset. Stops at a comment,
+/// which is a `#` at the start of the line or after whitespace.
 fn words(line: &str) -> impl Iterator<Item = (usize, &str)> {
     let words = line
         .split_whitespace()
@@ -187,30 +194,34 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
     if let Some(name) = reported(name) {
         let strict = words.next().is_some_and(|(_, word)| word == "strict")
             && words.next().is_some_and(|(_, word)| word == "mode:");
-        let half = if strict { Half::Strict } else { Half::Sloppy };
+        let strictness = if strict {
+            Strictness::Strict
+        } else {
+            Strictness::Sloppy
+        };
         return Ok(Some(Entry {
-            half: Some(half),
+            strictness: Some(strictness),
             ..Entry::new(name, number, Outcomes::FAIL)
         }));
     }
     with_rest(Entry::new(name, number, Outcomes::default()), line, after).map(Some)
 }
 
-/// Adds what a line says after the name, which ends at the byte offset `after`.
+/// Parses the rest of a line into `entry`. The name ends at byte offset `after`.
 fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Problem> {
     let mut start = after;
     if let Some((variation, end)) = variation(line, after)? {
         let (variant, mode) = variation.split_once(',').unwrap_or((variation, ""));
         entry.variant_name = Some(variant.trim().to_owned());
-        entry.half = Some(if mode.is_empty() {
-            Half::Sloppy
+        entry.strictness = Some(if mode.is_empty() {
+            Strictness::Sloppy
         } else {
-            Half::Strict
+            Strictness::Strict
         });
         start = end;
     }
     if let Some(SubtestLine { mut rule, .. }) = subtests::read(line, start)? {
-        // Of many files, only some may have such a subtest.
+        // A pattern matches many files, so do not require each of them to have this subtest.
         rule.must_match &= !entry.is_pattern();
         entry.subtests = Some(rule);
         return Ok(entry);
@@ -219,10 +230,11 @@ fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Proble
         .map_err(|problem| Problem::new(start + problem.at, problem.message))
 }
 
-/// Returns the text in brackets after a name that ends at the byte offset `after`, and the offset behind the brackets.
+/// Returns the parenthesized text after the name that ends at byte offset `after`, and the offset
+/// past the closing parenthesis.
 ///
 /// # Errors
-/// The text is no variant, perhaps followed by `strict`.
+/// The text is not a variant optionally followed by `strict`.
 fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem> {
     let rest = line[after..].trim_start();
     let at = line.len() - rest.len();
@@ -236,14 +248,14 @@ fn variation(line: &str, after: usize) -> Result<Option<(&str, usize)>, Problem>
             && matches!((parts.next(), parts.next()), (None | Some("strict"), None))
     };
     let expected =
-        "expected a variant in brackets, as reports print it: (stress) or (default, strict)";
+        "expected a variant in parentheses, as reports print it: (stress) or (default, strict)";
     let inner = inner
         .filter(is_known)
         .ok_or_else(|| Problem::new(at, expected))?;
     Ok(Some((inner, at + inner.len() + 2)))
 }
 
-/// Returns the name or pattern of a line, as it is [written] there; `None` if the line has none.
+/// Returns the name or pattern on a line exactly as [written], or `None` if there is none.
 pub fn name_in(line: &str) -> Option<&str> {
     let line = line.trim_start();
     match unquote(line) {
@@ -252,7 +264,7 @@ pub fn name_in(line: &str) -> Option<&str> {
     }
 }
 
-/// Returns the beginning of a line, up to the end of its name or of the variant after that.
+/// Returns the start of a line up to the end of its name, including the variant if there is one.
 pub fn name_and_variant_in(line: &str) -> Option<&str> {
     let name = name_in(line).filter(|name| reported(name).is_none())?;
     let after = line.len() - line.trim_start().len() + name.len();
@@ -260,8 +272,8 @@ pub fn name_and_variant_in(line: &str) -> Option<&str> {
     Some(&line[..end])
 }
 
-/// Replaces the outcomes in a line of a list. Everything else stays: other words such as SLOW, the comment, blanks.
-/// `None` if the line has no place for outcomes.
+/// Replaces the outcomes on a line of a list, preserving modifiers such as SLOW, the comment and
+/// whitespace. Returns `None` if the line cannot take outcomes.
 pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
     let (name, rest) = line.split_at(name_and_variant_in(line)?.len());
     let stays = |part: &&str| {
@@ -285,13 +297,13 @@ pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
         }
         done = end;
     }
-    // A name without outcomes is expected to fail.
+    // If the line had no outcomes (an implicit FAIL), append the new ones.
     text.extend(new.into_iter().flat_map(|new| [" ", new]));
     text.push_str(&rest[done..]);
     Some(text)
 }
 
-/// Adds what the words after a name say.
+/// Parses the outcomes and modes that follow a name into `entry`.
 fn with_outcomes<'a>(
     mut entry: Entry,
     words: impl Iterator<Item = (usize, &'a str)>,
@@ -302,12 +314,12 @@ fn with_outcomes<'a>(
             let mode = MODES
                 .iter()
                 .find(|(mode, _)| part.eq_ignore_ascii_case(mode))
-                .map(|(_, half)| *half);
+                .map(|(_, strictness)| *strictness);
             match (word(part), mode) {
                 (Some(outcome), _) => entry.outcomes |= outcome,
-                (None, Some(half)) => {
-                    strict = half == Half::Strict;
-                    entry.half = Some(half);
+                (None, Some(strictness)) => {
+                    strict = strictness == Strictness::Strict;
+                    entry.strictness = Some(strictness);
                 }
                 // test262-harness writes `strict mode`.
                 (None, None) if strict && part == "mode" => {}
@@ -321,14 +333,14 @@ fn with_outcomes<'a>(
     Ok(entry)
 }
 
-/// Returns the file of `FILE.js:LINE:`.
+/// Extracts the file from `FILE.js:LINE:`.
 fn reported(word: &str) -> Option<&str> {
     let (file, line) = word.strip_suffix(':')?.rsplit_once(':')?;
     let is_line = !line.is_empty() && line.bytes().all(|byte| byte.is_ascii_digit());
     (is_line && file.ends_with(".js")).then_some(file)
 }
 
-/// Whether an entry names a file of WPT, and so all variants of that file.
+/// Whether an entry refers to a WPT file, and therefore to all of that file's variants.
 fn is_wpt_file(entry: &Entry) -> bool {
     let is_of_wpt = entry
         .text
@@ -337,22 +349,24 @@ fn is_wpt_file(entry: &Entry) -> bool {
     is_of_wpt && !entry.quoted && entry.extension().is_some()
 }
 
-/// The lines of a plain list, with what a run has found out about the tests that they name. Tests are given by their full
-/// names, with `.mjs` for Node's modules.
+/// Tracks which lines of a plain list were exercised by a run, to decide which lines an update may
+/// replace. Tests are identified by their full names, with `.mjs` for Node.js modules.
 pub struct ListLines {
     file: Arc<EntryFile>,
-    /// The list as it applies to each suite that was asked about.
+    /// The list indexed for each suite, built on demand.
     layers: BTreeMap<String, Layer>,
-    /// The entries that are about a variant and mode that ran.
+    /// The entries that cover a variant and mode that ran.
     tried: BTreeSet<usize>,
-    /// Those of them for which that is all there is to know: they name the variant, or the default one ran.
+    /// The subset of `tried` for which the run is conclusive: either the entry specifies the
+    /// variant, or the default variant ran.
     settled: BTreeSet<usize>,
-    /// The entries that are about a test that was skipped, or that ran only in other variants and modes.
+    /// The entries that match a test that was skipped, or that ran only in other variants and
+    /// modes.
     untried: BTreeSet<usize>,
 }
 
 impl ListLines {
-    /// Reads a list; `None` if the text is none.
+    /// Parses a list. Returns `None` if the text is not a valid plain list.
     pub fn read(text: &str) -> Option<Self> {
         let file = Arc::new(read(Path::new(""), text, Naming::Across).ok()?);
         Some(Self {
@@ -364,7 +378,7 @@ impl ListLines {
         })
     }
 
-    /// Notes that a test ran in a variant and mode.
+    /// Records that a test ran in a variant and mode.
     pub fn ran(&mut self, test: &str, variant: &str, strict: bool) {
         for index in self.entries_of(test) {
             let entry = &self.file.entries[index];
@@ -380,8 +394,8 @@ impl ListLines {
         }
     }
 
-    /// Returns the words of the lines that name a test for both of its modes.
-    pub fn words_for_both_modes(&mut self, test: &str) -> BTreeSet<String> {
+    /// Returns the outcomes of each line that lists a test by name for both modes.
+    pub fn outcomes_for_both_modes(&mut self, test: &str) -> BTreeSet<String> {
         let entries = self.entries_of(test).into_iter();
         let entries = entries.map(|index| &self.file.entries[index]);
         let general = entries.filter(|entry| entry.is_general() && !entry.is_pattern());
@@ -389,14 +403,16 @@ impl ListLines {
         words.filter(|words| !words.is_empty()).collect()
     }
 
-    /// Notes that a test was skipped.
+    /// Records that a test was skipped.
     pub fn skipped(&mut self, test: &str) {
         let entries = self.entries_of(test);
         self.untried.extend(entries);
     }
 
-    /// Returns the numbers, from 1, of the lines that the run does not replace. If it `is_narrowed`, a line that names none
-    /// of its tests may be about others. Otherwise such tests no longer exist.
+    /// Returns the 1-based numbers of the lines that the run does not replace.
+    ///
+    /// If the run `is_narrowed`, a line that matches none of its tests is kept, since it may refer
+    /// to unselected tests. Otherwise, such a line refers to tests that no longer exist.
     pub fn remaining(&self, is_narrowed: bool) -> BTreeSet<usize> {
         let stays = |(index, entry): &(usize, &Entry)| {
             let is_settled =
@@ -413,7 +429,8 @@ impl ListLines {
             .collect()
     }
 
-    /// Whether one of the [remaining](Self::remaining) lines is about tests which ran, and about others.
+    /// Whether any [remaining](Self::remaining) line covers both tests that ran and tests that did
+    /// not.
     pub fn has_shared_line(&self, remaining: &BTreeSet<usize>) -> bool {
         let stays = |index: &usize| remaining.contains(&self.file.entries[*index].line);
         self.tried.iter().any(stays)
@@ -460,7 +477,7 @@ mod tests {
         let shown = |entry: &Entry| {
             format!(
                 "{} {} {} {:?}",
-                entry.line, entry.text, entry.outcomes, entry.half
+                entry.line, entry.text, entry.outcomes, entry.strictness
             )
         };
         list(text).unwrap().entries.iter().map(shown).collect()
@@ -510,21 +527,30 @@ mod tests {
             (
                 entry.text,
                 entry.variant_name.unwrap(),
-                entry.half.unwrap(),
+                entry.strictness.unwrap(),
                 entry.outcomes,
             )
         };
-        let entry =
-            |variant: &str, half| ("s/a".to_owned(), variant.to_owned(), half, Outcomes::CRASH);
-        assert_eq!(parts("s/a (stress) CRASH"), entry("stress", Half::Sloppy));
+        let entry = |variant: &str, strictness| {
+            (
+                "s/a".to_owned(),
+                variant.to_owned(),
+                strictness,
+                Outcomes::CRASH,
+            )
+        };
+        assert_eq!(
+            parts("s/a (stress) CRASH"),
+            entry("stress", Strictness::Sloppy)
+        );
         assert_eq!(
             parts("\"s/a\" (default, strict) CRASH # x"),
-            entry("default", Half::Strict)
+            entry("default", Strictness::Strict)
         );
         for wrong in ["s/a (stress CRASH", "s/a () CRASH", "s/a (default, odd)"] {
             let error = list(wrong).unwrap_err();
             assert!(
-                error.starts_with("list.txt:1:5: expected a variant in brackets"),
+                error.starts_with("list.txt:1:5: expected a variant in parentheses"),
                 "{error}"
             );
         }

@@ -1,4 +1,4 @@
-//! Reads the rules from a status file's text, in the context of one run.
+//! Parses a status file and evaluates its conditions for one run.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -23,26 +23,27 @@ struct Reader<'a> {
 struct Section<'a> {
     condition: &'a str,
     variant: Option<&'a str>,
-    /// Why it is unknown whether the section holds.
+    /// If the section's condition cannot be evaluated, the reason.
     unknown: Option<String>,
 }
 
 /// The result of reading one rule.
 #[derive(Default)]
 struct Parsed {
-    /// The words and flags that the rule sets.
+    /// The outcomes and flags that the rule sets.
     rule: Rule,
-    /// The conditions among its outcomes that hold.
+    /// The conditions in its outcome list that are true.
     held: Vec<String>,
-    /// The words that it may set in addition; `unknown` has the reason for the doubt.
-    may: Rule,
+    /// Additional outcomes that may apply. `unknown` holds the reason for the uncertainty.
+    uncertain: Rule,
     unknown: Option<String>,
 }
 
 impl Reader<'_> {
     fn read(&mut self) -> Result<(), Problem> {
         let content = parse(self.text)?;
-        // In a newer tree, unknown words are reported where they are used.
+        // In a tree newer than the supported versions, an unknown keyword is not an error. It is
+        // reported where a rule uses it instead.
         if !self.reading.variables.allows_unknown() {
             check_names(&content, self.reading)?;
         }
@@ -86,9 +87,9 @@ impl Reader<'_> {
                 "expected the section's rules: {rule: outcomes}",
             ));
         };
-        // Most conditions are decided without the variant. One that reaches the name `variant` is
-        // evaluated again for each of the tree's variants, selected or not, so that a mistake in it
-        // shows in every run, as in V8.
+        // Most conditions do not depend on the variant. One that does is evaluated again for each
+        // of the tree's variants, selected or not, so that an error in it is reported in every run,
+        // as in V8.
         let truth = self.evaluate(condition, text, None)?;
         if truth != Truth::NeedsVariant {
             return self.rules_if(truth, rules_of, text, None);
@@ -111,7 +112,7 @@ impl Reader<'_> {
         let unknown = match holds {
             Truth::Known(true) => None,
             Truth::Unknown(problem) => {
-                Some(self.not_understood(&problem, "the rules below it may hold"))
+                Some(self.not_understood(&problem, "the rules in this section may apply"))
             }
             Truth::Known(false) | Truth::NeedsVariant => return Ok(()),
         };
@@ -125,7 +126,8 @@ impl Reader<'_> {
         )
     }
 
-    /// Records once that something in a newer tree is not understood. Returns the problem's message.
+    /// Records an unsupported construct in a newer tree, ignoring duplicates. Returns the problem's
+    /// message.
     fn not_understood(&mut self, problem: &Problem, consequence: &str) -> String {
         let warning = format!(
             "{}:{}: {}: {consequence}",
@@ -139,7 +141,8 @@ impl Reader<'_> {
         problem.message.clone()
     }
 
-    /// Evaluates the condition in the string `condition`. Positions of problems are relative to the file.
+    /// Evaluates the condition in the string `condition`. Positions of problems are relative to the
+    /// file.
     fn evaluate(
         &self,
         condition: &Expr,
@@ -150,8 +153,9 @@ impl Reader<'_> {
             return Ok(Truth::Known(true));
         }
         let located = |problem: Problem| {
-            // A plain string stands in the file as it is, after its opening quote. A string with escapes, triple quotes
-            // or several parts does not; its problems get the position of the string's start.
+            // A plain string appears verbatim in the file, after its opening quote. A string with
+            // escapes, triple quotes or several parts does not, so its problems are reported at the
+            // start of the string.
             let inner = condition.at + 1;
             let plain = self
                 .text
@@ -196,22 +200,29 @@ impl Reader<'_> {
                 continue;
             }
             if self.reading.vocabulary == Vocabulary::Classic && text.ends_with('*') {
-                // V8 5 looks up flags by whole names only.
+                // V8 5 looks up flags by exact name only.
                 parsed.rule.flags.clear();
             }
             let line = (self.line_of)(key.at);
-            // In a newer tree a rule has two parts: the words that certainly hold, and those behind
-            // a condition that is not understood. If the section's own condition is not understood
-            // either, the whole rule only may hold.
+            // In a newer tree, a rule has two parts: the outcomes that definitely apply, and those
+            // guarded by a condition that is not understood. If the section's condition is not
+            // understood either, the whole rule is uncertain.
             match &section.unknown {
                 None => {
                     self.add(text, parsed.rule, section, parsed.held, line, None);
                     if parsed.unknown.is_some() {
-                        self.add(text, parsed.may, section, Vec::new(), line, parsed.unknown);
+                        self.add(
+                            text,
+                            parsed.uncertain,
+                            section,
+                            Vec::new(),
+                            line,
+                            parsed.unknown,
+                        );
                     }
                 }
                 Some(unknown) => {
-                    parsed.rule.outcomes |= parsed.may.outcomes;
+                    parsed.rule.outcomes |= parsed.uncertain.outcomes;
                     self.add(
                         text,
                         parsed.rule,
@@ -226,7 +237,8 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Adds a rule to the rules of its section's variant. With `unknown`, adds it to the rules that may hold.
+    /// Adds a rule to the rules of its section's variant. With `unknown`, adds it to the rules that
+    /// may hold.
     fn add(
         &mut self,
         text: &str,
@@ -241,7 +253,7 @@ impl Reader<'_> {
         }
         let (always, per_variant) = match unknown {
             None => (&mut self.file.always, &mut self.file.per_variant),
-            Some(_) => (&mut self.file.may.0, &mut self.file.may.1),
+            Some(_) => (&mut self.file.uncertain.0, &mut self.file.uncertain.1),
         };
         let rules = match section.variant {
             None => always,
@@ -328,12 +340,12 @@ impl Reader<'_> {
                 }
             }
             Truth::Unknown(problem) => {
-                let unknown = self.not_understood(&problem, "what follows it may be expected");
-                let mut may = Parsed::default();
+                let unknown = self.not_understood(&problem, "the outcomes after it may apply");
+                let mut uncertain = Parsed::default();
                 for outcome in outcomes {
-                    self.outcome(outcome, &mut may)?;
+                    self.outcome(outcome, &mut uncertain)?;
                 }
-                parsed.may.outcomes |= may.rule.outcomes | may.may.outcomes;
+                parsed.uncertain.outcomes |= uncertain.rule.outcomes | uncertain.uncertain.outcomes;
                 parsed.unknown.get_or_insert(unknown);
             }
             Truth::NeedsVariant => {
@@ -366,11 +378,11 @@ impl Reader<'_> {
                 self.file.has_flags = true;
                 rule.flags.push(text.into());
             }
-            // Only a name can be a word of a newer version. 13.8's status files also contain conditions without their
-            // brackets, which are not words of any version.
+            // Only an identifier can be a keyword from a newer version. V8 13.8's status files also
+            // contain conditions with missing brackets, which are not keywords in any version.
             _ if self.reading.variables.allows_unknown() && is_name(text) => {
                 let problem = Problem::new(outcome.at, self.reading.unknown_word(text));
-                let unknown = self.not_understood(&problem, "it may change what is expected");
+                let unknown = self.not_understood(&problem, "it may affect the expected outcome");
                 parsed.unknown.get_or_insert(unknown);
             }
             _ => {
@@ -379,7 +391,7 @@ impl Reader<'_> {
                     self.file.path.display(),
                     (self.line_of)(outcome.at)
                 );
-                let warning = match Outcomes::known_to(text) {
+                let warning = match Outcomes::supporting_versions(text) {
                     Some(versions) => {
                         format!(
                             "{place}: unknown outcome '{text}', ignored: it exists only in {versions}"
@@ -399,7 +411,7 @@ impl Reader<'_> {
     }
 }
 
-/// True if a text could be a word of status files: a Python name.
+/// Returns whether a string is a Python identifier, and so could be a status file keyword.
 fn is_name(text: &str) -> bool {
     !text.is_empty()
         && text
@@ -407,8 +419,8 @@ fn is_name(text: &str) -> bool {
             .all(|letter| letter.is_alphanumeric() || letter == '_')
 }
 
-/// Returns the text of a string or a name. [`check_names`] has found each name to be a word of status files; a name
-/// stands for its own text.
+/// Returns the text of a string or a name. A name evaluates to its own text, since [`check_names`]
+/// has verified that it is a keyword.
 fn word(expr: &Expr) -> Option<&str> {
     match &expr.kind {
         Kind::Str(text) | Kind::Name(text) => Some(text),
@@ -416,8 +428,8 @@ fn word(expr: &Expr) -> Option<&str> {
     }
 }
 
-/// Checks that every name is a known word, also in sections that do not hold: Python evaluates the whole file before
-/// the runner reads any section.
+/// Checks that every name is a known keyword, even in sections whose condition is false, because
+/// Python evaluates the whole file before V8's runner reads any section.
 fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
     match &expr.kind {
         Kind::Name(name) if words.knows(name) => Ok(()),
@@ -440,8 +452,8 @@ fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
 impl StatusFile {
     /// Reads a status file's text.
     ///
-    /// A section whose condition depends on the variant is evaluated for all variants of the tree. So a broken one is
-    /// found whichever variants are selected.
+    /// A section whose condition depends on the variant is evaluated for all of the tree's
+    /// variants, so errors are reported regardless of which variants are selected.
     ///
     /// # Errors
     /// The first syntax or evaluation error, with its position.
@@ -449,7 +461,7 @@ impl StatusFile {
         let file = Self {
             path: path.into(),
             per_variant: vec![Rules::default(); reading.selected.len()],
-            may: (
+            uncertain: (
                 Rules::default(),
                 vec![Rules::default(); reading.selected.len()],
             ),
@@ -483,17 +495,17 @@ pub struct Reading<'a> {
     pub all_variants: &'a [&'a str],
     /// The variants of this run. Rules refer to them by index.
     pub selected: &'a [&'a str],
-    /// The words that the tree's version accepts.
+    /// The keywords that the tree's version accepts.
     pub vocabulary: Vocabulary,
     /// The syntax that the version uses for its status files.
     pub syntax: Syntax,
-    /// The words that the tree's own runner accepts, if the tree states them. They take precedence over `vocabulary`
-    /// when a word is checked.
+    /// The keywords that the upstream runner accepts, if the tree declares them. They take
+    /// precedence over `vocabulary` when a keyword is validated.
     pub keywords: Option<&'a [String]>,
 }
 
 impl Reading<'_> {
-    /// True if status files may use `word`.
+    /// Returns whether status files may use `word`.
     fn knows(&self, word: &str) -> bool {
         match self.keywords {
             Some(keywords) => keywords.iter().any(|known| known == word),
@@ -501,9 +513,9 @@ impl Reading<'_> {
         }
     }
 
-    /// Returns the error message for a word that status files may not use.
+    /// Returns the error message for a keyword that status files may not use.
     fn unknown_word(&self, word: &str) -> String {
-        if let Some(versions) = Outcomes::known_to(word) {
+        if let Some(versions) = Outcomes::supporting_versions(word) {
             return format!("unknown outcome '{word}': it exists only in {versions}");
         }
         let words: Vec<&str> = match self.keywords {

@@ -1,6 +1,6 @@
-//! The files in which engines list what they skip of test262, by path and by feature.
+//! Parses the files in which engines list the test262 tests that they skip, by path and by feature.
 //!
-//! Each reader follows the engine's own runner. A warning names the keys that it does not read.
+//! Each parser follows the engine's upstream runner. Unsupported keys are reported in a warning.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,9 +23,10 @@ use crate::syntax::python::Problem;
 /// The features whose tests a file skips.
 #[derive(Clone, Debug, Default)]
 pub struct SkippedFeatures {
-    /// Patterns of features, each with the entry that it comes from.
+    /// Feature patterns, each with the entry that it comes from.
     rules: Vec<(Glob, Entry)>,
-    /// If the file skips all features but some: those, and the entry that stands for the others.
+    /// If the file skips every feature that it does not list: the listed features, and the entry
+    /// that skips the rest.
     all_but: Option<(BTreeSet<String>, Entry)>,
 }
 
@@ -35,12 +36,12 @@ impl SkippedFeatures {
         self.rules.push((Glob::new(pattern), entry));
     }
 
-    /// Whether the file skips no feature.
+    /// Whether no feature is skipped.
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty() && self.all_but.is_none()
     }
 
-    /// Returns the lines that name features, from 1.
+    /// Returns the 1-based numbers of the lines that list features.
     pub fn lines(&self) -> impl Iterator<Item = usize> {
         self.rules.iter().map(|(_, entry)| entry.line)
     }
@@ -77,7 +78,7 @@ pub fn feature_entry(feature: &str, line: usize) -> Entry {
     Entry::new(format!("feature:{feature}"), line, Outcomes::SKIP)
 }
 
-/// Returns a file without entries, for the list of an engine's own runner.
+/// Creates an empty file for a list that belongs to an engine's upstream runner.
 pub(super) fn imported(path: &Path) -> EntryFile {
     EntryFile {
         is_imported: true,
@@ -85,8 +86,9 @@ pub(super) fn imported(path: &Path) -> EntryFile {
     }
 }
 
-/// Adds the warning that names the keys of a file which have no effect here, if it has any. Each comes with its line.
-pub(super) fn warn_of_unread(file: &mut EntryFile, keys: &[(String, usize)]) {
+/// Adds one warning that lists a file's unsupported `keys`, if there are any. Each key is given
+/// with its line.
+pub(super) fn warn_about_ignored_keys(file: &mut EntryFile, keys: &[(String, usize)]) {
     let Some((_, line)) = keys.first() else {
         return;
     };
@@ -95,10 +97,10 @@ pub(super) fn warn_of_unread(file: &mut EntryFile, keys: &[(String, usize)]) {
     let names = Vec::from_iter(names).join(", ");
     let place = file.path.display();
     file.warnings
-        .push(format!("{place}:{line}: {names} {verb} not read"));
+        .push(format!("{place}:{line}: {names} {verb} ignored"));
 }
 
-/// Returns the entry that skips the tests whose paths contain a text.
+/// Returns an entry that skips every test whose path contains `part`.
 pub(super) fn part_entry(part: &str, line: usize) -> Entry {
     let is_start = part.starts_with("test/") || part.starts_with("test262/test/");
     let pattern = match (is_start, part.strip_suffix(".js")) {
@@ -110,7 +112,7 @@ pub(super) fn part_entry(part: &str, line: usize) -> Entry {
     Entry::new(pattern, line, Outcomes::SKIP)
 }
 
-/// Returns a function that maps an offset in a text to its line, from 1.
+/// Returns a function that maps a byte offset in `text` to its 1-based line number.
 pub fn line_finder(text: &str) -> impl Fn(usize) -> usize + use<> {
     let ends: Vec<usize> = memchr::memchr_iter(b'\n', text.as_bytes()).collect();
     move |at| ends.partition_point(|end| *end < at) + 1
@@ -124,9 +126,10 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
     let mut running = BTreeSet::new();
     let mut features_line = None;
     let mut included = Vec::new();
-    let mut unread = Vec::new();
+    let mut ignored_keys = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
-        // Only whole lines are comments. So `Atomics=!tcc # why` in quickjs-ng's file skips Atomics, as it does there.
+        // As upstream, only whole lines can be comments. In `Atomics=!tcc # why` (from quickjs-ng's
+        // file), the `# why` is part of the value, so Atomics is skipped.
         let line = line.trim();
         if line.starts_with(['#', ';']) {
             continue;
@@ -141,13 +144,14 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
                 }
             }
             ("[config]", "testdir", dir) => tests_dir = dir,
-            // These say what is done here anyway, or concern only the output of QuickJS's runner.
+            // These settings either match our behaviour or affect only the output of QuickJS's
+            // runner.
             ("[config]", "nostrict" | "strict" | "async" | "module", "yes")
             | ("[config]", "style", "new")
             | ("[config]", "mode", "all" | "both")
             | ("[config]", "harnessdir" | "verbose" | "errorfile" | "reportfile", _) => {}
-            ("[config]", key, _) => unread.push((key.to_owned(), number)),
-            // quickjs-ng runs the second kind unless it was compiled by tcc.
+            ("[config]", key, _) => ignored_keys.push((key.to_owned(), number)),
+            // quickjs-ng runs `!tcc` features unless it was compiled with tcc.
             ("[features]", feature, "yes" | "!tcc") => {
                 running.insert(feature.to_owned());
             }
@@ -167,11 +171,11 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
                         .push(Entry::new(format!("test/{name}"), number, Outcomes::SKIP));
                 }
             }
-            _ => unread.push((section.to_owned(), number)),
+            _ => ignored_keys.push((section.to_owned(), number)),
         }
     }
-    warn_of_unread(&mut file, &unread);
-    // Among directories, the most specific line wins.
+    warn_about_ignored_keys(&mut file, &ignored_keys);
+    // A `!` line re-includes tests below an excluded directory, so record it as an exception.
     for entry in file
         .entries
         .iter_mut()
@@ -212,7 +216,7 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
     for feature in &ignored.features {
         let entry = feature_entry(feature.get_ref(), line_of(feature.span().start));
         file.features.add(feature.get_ref(), entry.clone());
-        // `Intl` also stands for `Intl.Locale`.
+        // `Intl` also covers `Intl.Locale`.
         file.features.add(&format!("{feature}.*"), entry);
     }
     for test in &ignored.tests {
@@ -220,15 +224,15 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
             .push(part_entry(test.get_ref(), line_of(test.span().start)));
     }
     let all = DeTable::parse(text).map_err(|error| toml_problem(&error))?;
-    let mut unread = Vec::new();
+    let mut ignored_keys = Vec::new();
     for (key, value) in all.get_ref() {
         match value.get_ref().as_table() {
-            Some(ignored) if key.get_ref() == "ignored" => unread.extend(ignored),
-            _ => unread.push((key, value)),
+            Some(ignored) if key.get_ref() == "ignored" => ignored_keys.extend(ignored),
+            _ => ignored_keys.push((key, value)),
         }
     }
     let mut keys = Vec::new();
-    for (key, value) in unread {
+    for (key, value) in ignored_keys {
         let is_empty = value
             .get_ref()
             .as_array()
@@ -237,25 +241,27 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
             keys.push((key.get_ref().to_string(), line_of(key.span().start)));
         }
     }
-    warn_of_unread(&mut file, &keys);
+    warn_about_ignored_keys(&mut file, &keys);
     Ok(file)
 }
 
-/// The lists of paths that Hermes' runner skips by default. Others are for special builds and modes.
+/// The path lists that Hermes' runner skips by default. The other lists are for special builds and
+/// modes.
 const HERMES_PATHS: [&str; 4] = [
     "manual_skip_list",
     "skip_list",
     "permanent_skip_list",
     "intl_tests",
 ];
-/// The lists of paths that it skips on one system, by Python's `sys.platform`.
+/// The platform-specific path lists, keyed by Python's `sys.platform`.
 const HERMES_PLATFORMS: &str = "platform_skip_list";
-/// The directories of its other suites.
+/// The directories of Hermes' suites other than test262.
 const HERMES_SUITES: [&str; 4] = ["mjsunit/", "esprima/", "flow/", "CVEs/"];
-/// The lists of features that it skips.
+/// The lists of features that Hermes skips.
 const HERMES_FEATURES: [&str; 2] = ["unsupported_features", "permanent_unsupported_features"];
 
-/// Reads Hermes' `skiplist.json` (`utils/testsuite/skiplist.py`). Paths of its other suites are passed over.
+/// Reads Hermes' `skiplist.json` (`utils/testsuite/skiplist.py`). Paths in suites other than
+/// test262 are ignored.
 ///
 /// # Errors
 /// Invalid JSON.
@@ -271,7 +277,7 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
         System::Windows => "win32",
         _ => "darwin",
     };
-    let mut unread = Vec::new();
+    let mut ignored_keys = Vec::new();
     for list in &all.properties {
         let key = list.name.as_str();
         let mut paths = Vec::new();
@@ -286,7 +292,7 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
                 file.features.add(&format!("*{}*", feature.value), entry);
             }
         } else {
-            unread.push((key.to_owned(), line_of(list.start())));
+            ignored_keys.push((key.to_owned(), line_of(list.start())));
         }
         for path in paths {
             if !HERMES_SUITES
@@ -298,11 +304,12 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
             }
         }
     }
-    warn_of_unread(&mut file, &unread);
+    warn_about_ignored_keys(&mut file, &ignored_keys);
     Ok(file)
 }
 
-/// Returns the strings of one of Hermes' lists, whose items may be groups: `{"paths": [...], "comment": ...}`.
+/// Returns the strings of one of Hermes' lists, whose items may be groups:
+/// `{"paths": [...], "comment": ...}`.
 fn strings<'v, 'a>(value: &'v Value<'a>) -> Vec<&'v jsonc_parser::ast::StringLit<'a>> {
     match value {
         Value::StringLit(text) => vec![text],

@@ -1,6 +1,7 @@
-//! The lines of a plain list that are about subtests: `wpt/url/a.any :: "a name" FAIL`.
+//! Subtest expectations in a plain list: `wpt/url/a.any :: "a name" FAIL`.
 //!
-//! After `::` comes a name in quotes, a pattern of such texts and stars, or the word `harness`. Then come the statuses.
+//! The `::` is followed by a quoted name, a pattern of quoted strings and `*` wildcards, or the
+//! keyword `harness`, and then by the expected statuses.
 
 use flotilla_messages::name::unquote;
 use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
@@ -8,20 +9,20 @@ use flotilla_messages::{SubtestRule, SubtestStatus};
 
 use crate::syntax::python::Problem;
 
-/// The word between a test and its subtests.
+/// The separator between a test and its subtests.
 pub const SEPARATOR: &str = "::";
 
-/// A line after its separator.
+/// The part of a line after the separator.
 #[derive(Debug)]
 pub struct SubtestLine<'a> {
-    /// What it expects.
+    /// The expectation.
     pub rule: SubtestRule,
-    /// The comment with the blank before it; empty if there is none.
+    /// The trailing comment, including the whitespace before it. Empty if there is none.
     pub comment: &'a str,
 }
 
-/// Reads what follows the name of a test, which ends at the byte offset `after`. Returns `None` if the line is not about
-/// subtests.
+/// Parses what follows the test's name, which ends at byte offset `after`. Returns `None` if the
+/// line is not a subtest expectation.
 ///
 /// # Errors
 /// A malformed name, or an unknown status.
@@ -70,7 +71,8 @@ pub fn read(line: &str, after: usize) -> Result<Option<SubtestLine<'_>>, Problem
     Ok(Some(SubtestLine { rule, comment }))
 }
 
-/// Reads the subtests at the start of a text. Returns their [pieces](SubtestRule::pieces), and the text after them.
+/// Parses the subtest name or pattern at the start of `text`. Returns its
+/// [pieces](SubtestRule::pieces) and the remaining text.
 fn pieces(text: &str) -> Result<(Vec<String>, &str), (usize, &'static str)> {
     if let Some(rest) = text.strip_prefix(HARNESS_WORD) {
         return Ok((Vec::new(), rest));

@@ -1,4 +1,4 @@
-//! Expectations as TOML: `[[expect]]` tables, in a file of their own or in a `suite.toml`.
+//! Expectations in TOML: `[[expect]]` tables, either in a separate file or in a `suite.toml`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,7 +19,8 @@ use super::reader::Reading;
 use super::skips::{feature_entry, line_finder};
 use crate::syntax::python::{Diagnostic, Problem, parse};
 
-/// An `[[expect]]` table. If it has only `tests`, `when` and `reason`, its tests are expected to fail.
+/// An `[[expect]]` table. If it has only `tests`, `when` and `reason`, its tests are expected to
+/// fail.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
@@ -27,12 +28,12 @@ pub struct Expect {
     /// The tests: names or globs, as on the command line.
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     tests: Option<OneOrMany>,
-    /// Features of test262, whose tests are skipped. The outcome must be SKIP.
+    /// The test262 features whose tests are skipped. The outcome must be SKIP.
     features: OneOrMany,
     /// The condition under which the table applies, as in status files.
     #[cfg_attr(test, schemars(with = "String"))]
     when: Option<Spanned<String>>,
-    /// The expected outcomes. FAIL if the table sets nothing else.
+    /// The expected outcomes. Defaults to FAIL if the table sets nothing else.
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     outcomes: Option<OneOrMany>,
     /// The reason for the expectation.
@@ -40,13 +41,13 @@ pub struct Expect {
     reason: Option<String>,
     /// Flags for the tests.
     flags: Vec<String>,
-    /// The time limit in seconds, without factors.
+    /// The timeout in seconds. Not affected by timeout factors.
     #[cfg_attr(test, schemars(with = "f64"))]
     timeout: Option<Spanned<f64>>,
-    /// How often to rerun a test after an unexpected outcome.
+    /// How many times to retry a test after an unexpected outcome.
     #[cfg_attr(test, schemars(with = "u32"))]
     retries: Option<u32>,
-    /// The group. Tests of a group never run at the same time, on any machine.
+    /// The test group. Tests in the same group never run concurrently, even on different machines.
     #[cfg_attr(test, schemars(with = "String"))]
     group: Option<Spanned<String>>,
     /// The command that prepares a machine for the tests.
@@ -81,7 +82,8 @@ impl Expect {
 /// Reads the setup command of a table.
 pub type ReadSetup<'a> = &'a dyn Fn(&OneOrMany) -> Result<SetupCommand, Problem>;
 
-/// The [`ReadSetup`] of files that belong to no suite of the user's own, and so cannot say where a command runs.
+/// The [`ReadSetup`] for files outside a custom suite, which lack the context needed to run a setup
+/// command.
 ///
 /// # Errors
 /// Always.
@@ -92,22 +94,22 @@ pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
     ))
 }
 
-/// Reads a time limit.
+/// Parses a timeout in seconds.
 ///
 /// # Errors
-/// A value that is not more than 0.
+/// The value is not greater than 0.
 pub fn seconds(value: &Spanned<f64>) -> Result<Duration, Problem> {
-    time_limit(*value.get_ref()).map_err(|message| Problem::in_value(value, message))
+    timeout_from_secs(*value.get_ref()).map_err(|message| Problem::in_value(value, message))
 }
 
-/// As [`seconds`], for a value without a position.
+/// Like [`seconds`], for a value without a position.
 ///
 /// # Errors
-/// A value that is not more than 0.
-pub fn time_limit(seconds: f64) -> Result<Duration, &'static str> {
+/// The value is not greater than 0.
+pub fn timeout_from_secs(seconds: f64) -> Result<Duration, &'static str> {
     match Duration::try_from_secs_f64(seconds) {
         Ok(limit) if !limit.is_zero() => Ok(limit),
-        _ => Err("expected a number of seconds, more than 0"),
+        _ => Err("expected a number of seconds greater than 0"),
     }
 }
 
@@ -129,7 +131,7 @@ pub struct OneOrMany {
 }
 
 impl OneOrMany {
-    /// Returns the offset of the first text in the file, or 0 if there is none.
+    /// Returns the file offset of the first string, or 0 if there is none.
     pub fn start(&self) -> usize {
         self.texts.first().map_or(0, |text| text.span().start)
     }
@@ -146,7 +148,8 @@ impl<'de> Deserialize<'de> for OneOrMany {
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
-                // The span is known only once the whole value is read.
+                // The span is known only once the whole value has been read, so it is filled in
+                // below.
                 Ok(OneOrMany {
                     texts: vec![Spanned::new(0..0, text.to_owned())],
                     is_list: false,
@@ -191,13 +194,13 @@ impl schemars::JsonSchema for OneOrMany {
     }
 }
 
-/// Converts an error of the TOML reader to a problem with its position in the file.
+/// Converts a TOML parser error to a problem with its position in the file.
 pub fn toml_problem(error: &toml::de::Error) -> Problem {
-    /// What serde and toml call the types of values, and what people do.
+    /// The type names used by serde and toml, with user-friendly replacements.
     const TYPES: [(&str, &str); 4] = [
         ("expected f64", "expected a number"),
         ("expected i64", "expected a whole number"),
-        ("expected u32", "expected a whole number, not less than 0"),
+        ("expected u32", "expected a non-negative whole number"),
         ("wanted string or table", "expected a string"),
     ];
     let at = error.span().map_or(0, |span| span.start);
@@ -205,7 +208,7 @@ pub fn toml_problem(error: &toml::de::Error) -> Problem {
     let word = TYPES
         .iter()
         .find_map(|(theirs, ours)| Some(format!("{}{ours}", message.strip_suffix(theirs)?)));
-    // A variant is something else in a test suite.
+    // Avoid serde's term "variant", which means something else in a test suite.
     let word = word.or_else(|| {
         Some(format!(
             "unknown value {}",
@@ -215,8 +218,8 @@ pub fn toml_problem(error: &toml::de::Error) -> Problem {
     Problem::new(at, word.unwrap_or(message))
 }
 
-/// Returns the offset in the file of a part of a value. The offset is exact if the value is written as a plain string,
-/// which stands in the file as it is. For any other value it is the value's start.
+/// Returns the file offset of `part` within a value. The offset is exact if the value appears
+/// verbatim in the file. Otherwise, it is the start of the value.
 pub fn place_in(text: &str, span: &Range<usize>, part: &str) -> usize {
     let written = text.get(span.clone()).unwrap_or_default();
     span.start + written.find(part).unwrap_or_default()
@@ -318,8 +321,8 @@ fn entry(text: &str, line: usize, outcomes: Outcomes) -> Entry {
     }
 }
 
-/// The variants for which a condition holds, as indices into the run's variants. `Some(vec![None])` stands for all
-/// variants; `None` means that the condition does not hold.
+/// The variants for which a condition holds, as indices into the run's variants. `Some(vec![None])`
+/// stands for all variants; `None` means that the condition does not hold.
 type MatchingVariants = Option<Vec<Option<usize>>>;
 
 fn holds(
@@ -334,7 +337,7 @@ fn holds(
         match result {
             Ok(Truth::Known(holds)) => Ok(Some(holds)),
             Ok(Truth::NeedsVariant) => Ok(None),
-            // The user's own files may use only what is known, even in a newer tree.
+            // User-written files must use only known variables and syntax, even in a newer tree.
             Ok(Truth::Unknown(problem)) | Err(problem) => {
                 Err(Problem::new(start + problem.at, problem.message))
             }
@@ -356,28 +359,28 @@ fn holds(
     Ok(Some(held))
 }
 
-/// The settings that a table gives to its tests. Those that are not set stay as the suite has them.
+/// The settings that a table applies to its tests. Unset fields keep the suite's values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TestSettings {
-    /// The time limit, to which no factor applies.
+    /// The timeout. Timeout factors do not apply to it.
     pub timeout: Option<Duration>,
-    /// How often a test runs again after an unexpected outcome.
+    /// How many times a test is retried after an unexpected outcome.
     pub retries: Option<u32>,
-    /// The group of tests that never run at the same time.
+    /// The test group, whose members never run concurrently.
     pub group: Option<String>,
-    /// The command that must have succeeded before.
+    /// The command that must succeed before the test runs.
     pub setup: Option<SetupCommand>,
-    /// Further variables.
+    /// Additional environment variables.
     pub env: BTreeMap<String, String>,
 }
 
 impl TestSettings {
-    /// True if nothing is set.
+    /// Returns whether nothing is set.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Returns these settings, where they are not set those `below`.
+    /// Returns these settings, falling back to `below` for unset fields.
     pub fn over(self, below: Self) -> Self {
         Self {
             timeout: self.timeout.or(below.timeout),
@@ -388,12 +391,12 @@ impl TestSettings {
         }
     }
 
-    /// Returns the test's group, as the scheduler knows it.
+    /// Returns the test's group in the form that the scheduler uses.
     pub fn test_group(&self) -> Option<TestGroup> {
         self.group.as_deref().map(TestGroup::named)
     }
 
-    /// Returns those that are set, such as `retries = 2`.
+    /// Formats each setting that is set, such as `retries = 2`.
     pub fn described(&self) -> Vec<String> {
         let settings = [
             self.timeout
@@ -573,11 +576,11 @@ mod tests {
             ("x = ", "e.toml:1:5: "),
             (
                 "[[expect]]\ntests = 'a'\ntimeout = 0\n",
-                "e.toml:3:11: expected a number of seconds, more than 0",
+                "e.toml:3:11: expected a number of seconds greater than 0",
             ),
             (
                 "[[expect]]\ntests = 'a'\nretries = -1\n",
-                "e.toml:3:11: invalid value: integer `-1`, expected a whole number, not less than 0",
+                "e.toml:3:11: invalid value: integer `-1`, expected a non-negative whole number",
             ),
             (
                 "[[expect]]\ntests = 'a'\ntimeout = '5s'\n",

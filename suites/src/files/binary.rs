@@ -1,4 +1,4 @@
-//! Lists the tests of a test binary: cctest, GoogleTest.
+//! Lists the tests in a test binary, such as cctest or a GoogleTest binary.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,9 +11,10 @@ use flotilla_messages::{ListCommand, ListOutput, with_bytes_shown};
 use crate::kit::error::ListError;
 use crate::kit::options::Listings;
 
-/// How often listing a binary's tests is attempted before it fails (V8 9.2 uses the same number).
+/// The maximum number of attempts to list a binary's tests (V8 9.2 uses the same number).
 const ATTEMPTS: usize = 3;
-/// The number of bytes that a command may print. A million tests with long names take less.
+/// The output limit of a list command, in bytes. This is enough for a million tests with long
+/// names.
 const MAX_OUTPUT: usize = 64 << 20;
 /// The maximum number of bytes, and of lines, of each output stream that an error shows.
 const SHOWN: (usize, usize) = (2000, 20);
@@ -40,11 +41,12 @@ impl Format {
     }
 }
 
-/// Returns the names of a binary's tests, sorted. The command is the prefix, the binary, the listing option and
-/// `extra`.
+/// Returns the names of a binary's tests, sorted. The command is the prefix, the binary, the
+/// listing option and `extra`.
 ///
 /// # Errors
-/// [`ListError`]. This is not a warning, because a run without these tests would be smaller than requested.
+/// [`ListError`]. This is an error rather than a warning, because the run would otherwise omit
+/// requested tests.
 pub fn list(
     binary: &Path,
     format: Format,
@@ -56,12 +58,12 @@ pub fn list(
     argv.push(binary.into());
     argv.push(format.option().into());
     argv.extend(extra.iter().map(OsString::from));
-    let asked = ListedBy {
+    let command = ListingCommand {
         argv,
         env: BTreeMap::new(),
         unset: Vec::new(),
     };
-    let mut names = asked.names(listings, |output| match format {
+    let mut names = command.names(listings, |output| match format {
         Format::Words => Ok(with_bytes_shown(output)
             .split_whitespace()
             .map(String::from)
@@ -73,11 +75,11 @@ pub fn list(
     Ok(names)
 }
 
-/// Returns the names on lines that are marked as tests. Text before a mark on the same line does not come from the
-/// binary.
+/// Returns the names on lines that are marked as tests. Text before a mark on the same line does
+/// not come from the binary.
 ///
 /// # Errors
-/// The binary reports another number of tests.
+/// The number of names differs from the total that the binary reports.
 fn marked_tests(text: &str) -> Result<Vec<String>, ListError> {
     const MARK: &str = "**>Test: ";
     const TOTAL: &str = "Total number of tests: ";
@@ -101,7 +103,7 @@ fn marked_tests(text: &str) -> Result<Vec<String>, ListError> {
 }
 
 /// A command that lists tests.
-pub struct ListedBy {
+pub struct ListingCommand {
     /// The program and its arguments.
     pub argv: Vec<OsString>,
     /// Environment variables to set.
@@ -110,8 +112,9 @@ pub struct ListedBy {
     pub unset: Vec<String>,
 }
 
-impl ListedBy {
-    /// Runs the command and returns the names that `read` finds in its output, at least one.
+impl ListingCommand {
+    /// Runs the command and returns the names that `read` extracts from its output. An empty list
+    /// is an error.
     ///
     /// # Errors
     /// [`ListError`]
@@ -128,7 +131,7 @@ impl ListedBy {
         Ok(names)
     }
 
-    /// Runs the command until it succeeds. It may print `max_output` bytes.
+    /// Runs the command with an output limit of `max_output` bytes, retrying if it fails.
     ///
     /// # Errors
     /// [`ListError`]
@@ -149,17 +152,17 @@ impl ListedBy {
             let Some(error) = ListError::from_output(&output, max_output, &limit, printed) else {
                 return Ok(output);
             };
-            // All attempts share the time limit.
+            // All attempts share one timeout.
             command.timeout = timeout.saturating_sub(begun.elapsed());
-            let is_worth_repeating = matches!(error, ListError::Failed { .. });
-            if !is_worth_repeating || attempt == ATTEMPTS || command.timeout.is_zero() {
+            let is_retryable = matches!(error, ListError::Failed { .. });
+            if !is_retryable || attempt == ATTEMPTS || command.timeout.is_zero() {
                 return Err(error);
             }
         }
     }
 }
 
-/// Returns the names that a command prints, one per line. Blanks around them and blank lines are ignored.
+/// Parses one name per line, ignoring surrounding whitespace and blank lines.
 ///
 /// # Errors
 /// A name that is not UTF-8.
@@ -171,9 +174,11 @@ pub fn lines(output: &[u8]) -> Result<Vec<String>, ListError> {
         .collect()
 }
 
-/// Returns the tests that a GoogleTest binary lists. A test suite's name ends with `.`, and its tests follow on lines
-/// that are indented by two blanks. A comment may follow either (`# TypeParam = int`). All other lines are printed by
-/// the program itself, not by GoogleTest.
+/// Parses the test list of a GoogleTest binary.
+///
+/// A test suite's name ends with `.`, and its tests follow on lines indented by two spaces. Either
+/// may be followed by a comment (`# TypeParam = int`). All other lines come from the program itself
+/// rather than GoogleTest.
 ///
 /// # Errors
 /// A name that is not UTF-8.
@@ -193,7 +198,7 @@ pub fn google_tests(output: &[u8]) -> Result<Vec<String>, ListError> {
                 }
             }
             None => {
-                // A message such as `Loading...` may lack its newline.
+                // Strip a leading message such as `Loading...`, which may lack its newline.
                 let before_comment = line.split('#').next().unwrap_or_default();
                 let rest = before_comment
                     .rsplit_once("...")
@@ -207,20 +212,21 @@ pub fn google_tests(output: &[u8]) -> Result<Vec<String>, ListError> {
     Ok(names)
 }
 
-/// Returns true if a word can be a test's name. Macros allow letters, digits and `_`, parameters add `/`, and
-/// `testing::RegisterTest` takes any name, such as that of a file. What ends like a sentence is a message.
+/// Returns whether a word can be a test's name. Macros allow letters, digits and `_`, parameters
+/// add `/`, and `testing::RegisterTest` accepts any name, such as a file name. A word that ends in
+/// punctuation is assumed to be a log message.
 fn is_test_name(word: &str) -> bool {
     word.contains(char::is_alphanumeric) && !word.ends_with(['.', ':', ',', ';', '!', '?'])
 }
 
-/// Returns the word at the start of a line, if at most a comment follows.
+/// Returns the first word of a line, if it is followed by nothing or only by a comment.
 fn only_word(line: &str) -> Option<&str> {
     let (word, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let rest = rest.trim_start();
     (!word.is_empty() && (rest.is_empty() || rest.starts_with('#'))).then_some(word)
 }
 
-/// Returns a name as text, unless bytes of its line had to be escaped.
+/// Returns the name, or an error if its line contained invalid UTF-8 that had to be escaped.
 fn text(name: &str, is_escaped: bool) -> Result<String, ListError> {
     if is_escaped {
         Err(ListError::NotText(name.to_owned()))
@@ -259,8 +265,8 @@ mod tests {
         let path = root.path().join("list.sh");
         fs::write(&path, script).unwrap();
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-        // Runs through a shell, because a child process of another test may still hold open a script that was just
-        // written.
+        // Runs through a shell, because a child process of another test may still hold open a
+        // script that was just written.
         let listings = Listings {
             runner: Some(Arc::new(PlainListRunner(root.path().to_owned()))),
             ..Listings::default()
@@ -357,7 +363,7 @@ mod tests {
     fn a_binary_that_cannot_list_is_an_error_with_its_words() {
         assert_eq!(
             run("echo x; echo why >&2; exit 3", Format::Words).unwrap_err(),
-            "it ended with exit code 3\n    stdout: x\n    stderr: why"
+            "it exited with code 3\n    stdout: x\n    stderr: why"
         );
         assert_eq!(run("echo", Format::Words).unwrap_err(), "it lists no tests");
         let missing = list(
@@ -424,6 +430,6 @@ mod tests {
             "{long}"
         );
         assert_eq!(long.lines().count(), 21);
-        assert!(error(printed).starts_with("it ended with signal 9 (SIGKILL)\n"));
+        assert!(error(printed).starts_with("it was killed by signal 9 (SIGKILL)\n"));
     }
 }

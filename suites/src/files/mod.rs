@@ -1,5 +1,5 @@
-//! Finds tests on disk: by [walking](walk) directories, by asking a [program](binary) or the tree's
-//! own [Python](python), and [selects](select) among them by name.
+//! Test discovery helpers: [walk](walk) directories, query a [test binary](binary) or the tree's
+//! [Python code](python) for its tests, and [select](select) tests by name.
 
 pub mod binary;
 pub mod known;
@@ -22,7 +22,7 @@ pub fn read(root: &ReadRoot, path: &Path) -> Result<Vec<u8>, ReadError> {
     root.read(path).map_err(ReadError::at(path))
 }
 
-/// Returns the text of a file, in which bytes that are not UTF-8 are replaced.
+/// Reads a file as text, replacing invalid UTF-8.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -30,7 +30,7 @@ pub fn read_text(root: &ReadRoot, path: &Path) -> Result<String, ReadError> {
     Ok(String::from_utf8_lossy(&read(root, path)?).into_owned())
 }
 
-/// Returns the text of a file as [`read_text`] does, or `None` if nothing has this path.
+/// Like [`read_text`], but returns `None` if the file does not exist.
 ///
 /// # Errors
 /// The file exists, but cannot be read.
@@ -39,12 +39,12 @@ pub fn read_text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>
     Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// Returns the entries of a directory, leaving out whatever cannot be read.
+/// Returns the entries of a directory, ignoring errors.
 pub fn entries(root: &ReadRoot, dir: impl AsRef<Path>) -> impl Iterator<Item = DirEntry> {
     root.list(dir).into_iter().flatten().flatten()
 }
 
-/// Returns the sorted names in a directory, leaving out whatever cannot be read or is not UTF-8.
+/// Returns the sorted names in a directory, ignoring errors and names that are not UTF-8.
 pub fn names_in(root: &ReadRoot, dir: impl AsRef<Path>) -> Vec<String> {
     let names = entries(root, dir).filter_map(|entry| entry.file_name().into_string().ok());
     let mut names: Vec<String> = names.collect();

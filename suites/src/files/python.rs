@@ -1,4 +1,4 @@
-//! Runs a Python script that asks the tree's own code, as a command that lists tests.
+//! Runs a Python script as a list command, to query the tree's upstream runner.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -11,37 +11,40 @@ use serde::de::DeserializeOwned;
 use crate::kit::error::ListError;
 use crate::kit::options::Listings;
 
-/// The start of each line with which a script answers. The tree's code, or a wrapper around Python, may print others.
+/// The prefix of each line of results. The tree's code, or a wrapper around Python, may print other
+/// lines.
 const MARK: &[u8] = b"flotilla: ";
-/// The environment variable with the script's source, which would make the command unreadable in messages.
+/// The environment variable that carries the script's source. Passing it as an argument would make
+/// the command unreadable in messages.
 const SOURCE_VARIABLE: &str = "FLOTILLA_SCRIPT";
-/// The number of lines at the end of stderr that an error shows. A traceback ends with its place and its cause.
+/// How many lines from the end of stderr an error shows. A traceback ends with the location and the
+/// cause.
 const SHOWN_LINES: usize = 6;
 
 /// A script that prints JSON values, each on a line that starts with [`MARK`].
 pub struct PythonScript {
-    /// What the script does. The words become a comment in its command.
+    /// A description of the script, which is included in its command line as a comment.
     pub purpose: &'static str,
-    /// The script. Python 2 must be able to parse it, so that the script can say that it needs Python 3.
+    /// The source. It must also parse as Python 2, so that it can report that it needs Python 3.
     pub source: &'static str,
-    /// The number of bytes that the script may print.
+    /// The output limit in bytes.
     pub max_output: usize,
-    /// How many times the time limit of a listing it has.
-    pub patience: u32,
+    /// The script's timeout, as a multiple of the listing timeout.
+    pub timeout_factor: u32,
 }
 
 impl PythonScript {
-    /// The output that a script may have which lists tests. Each takes less than a kilobyte, and test262 has half a million
-    /// in the variants `exhaustive`.
+    /// The output limit for a script that lists any suite. Each test takes less than a kilobyte,
+    /// and test262 has half a million with the `exhaustive` variants.
     pub const MAX_LISTING: usize = 2 << 30;
 
-    /// The output that a script may have which lists the tests of ordinary suites, in a few variants.
-    pub const MAX_ANSWER: usize = 128 << 20;
+    /// The output limit for a script that lists ordinary suites in a few variants.
+    pub const MAX_SMALL_LISTING: usize = 128 << 20;
 
     /// Runs the script in the root of the tree, with the `python3` in PATH. No bytecode is written.
     ///
     /// # Errors
-    /// Python does not start, fails, takes too long or prints too much.
+    /// Python fails to start, exits with an error, times out or exceeds the output limit.
     pub fn run(&self, args: Vec<OsString>, listings: &Listings) -> Result<ScriptOutput, ListError> {
         let code = format!(
             "import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}",
@@ -52,11 +55,11 @@ impl PythonScript {
             .to_vec();
         argv.extend(args);
         let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
-        let patient = Listings {
-            timeout: listings.timeout.saturating_mul(self.patience),
+        let scaled = Listings {
+            timeout: listings.timeout.saturating_mul(self.timeout_factor),
             ..listings.clone()
         };
-        let (timeout, limit) = patient.limit(Instant::now());
+        let (timeout, limit) = scaled.limit(Instant::now());
         let command = ListCommand {
             argv,
             env,
@@ -72,16 +75,16 @@ impl PythonScript {
     }
 }
 
-/// Checks that there is a Python 3 at all.
+/// Checks that Python 3 is available.
 ///
 /// # Errors
-/// As [`PythonScript::run`].
+/// See [`PythonScript::run`].
 pub fn check(listings: &Listings) -> Result<(), ListError> {
     let script = PythonScript {
         purpose: "checks that this is Python 3",
         source: "import sys; sys.exit(sys.version_info[0] < 3)",
         max_output: 1 << 20,
-        patience: 1,
+        timeout_factor: 1,
     };
     script.run(Vec::new(), listings).map(drop)
 }
@@ -91,7 +94,7 @@ pub fn option(name: &str, value: impl AsRef<OsStr>) -> OsString {
     OsString::from_iter([name.as_ref(), "=".as_ref(), value.as_ref()])
 }
 
-/// What a script has printed.
+/// The standard output of a script.
 #[derive(Debug)]
 pub struct ScriptOutput(Vec<u8>);
 
@@ -102,7 +105,7 @@ impl ScriptOutput {
         answers.map(|json| serde_json::from_slice(json).map_err(ListError::Json))
     }
 
-    /// Returns the first line that has no value and is not blank.
+    /// Returns the first non-blank line that is not a result.
     pub fn other_line(&self) -> Option<String> {
         let mut others = self.lines().filter(|line| !line.starts_with(MARK));
         others

@@ -9,7 +9,7 @@ use flotilla_messages::nearest::nearest;
 use crate::syntax::glob::Glob;
 use crate::syntax::path_pattern::PathPattern;
 
-/// A selection of tests as typed, after groups are resolved.
+/// A test selector from the command line, after groups have been expanded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selector {
     /// The text as typed.
@@ -25,11 +25,11 @@ pub struct Selector {
 /// How a selector's suite was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The user named it.
+    /// The user specified the suite by name.
     Named,
-    /// The suite is one of a group, or of all suites.
+    /// The suite was selected through a group, or because all suites run.
     Group,
-    /// The suite is one of those in which the user's pattern for whole names may match: `*array*`.
+    /// The suite may contain matches for a pattern over full names, such as `*array*`.
     Pattern,
 }
 
@@ -38,20 +38,21 @@ pub enum Origin {
 pub enum Pattern {
     /// All tests: only the suite was named, or `*`.
     All,
-    /// A whole name. `?` and `[` are special only beside a `*`.
+    /// An exact name. `?` and `[` are special only in a pattern that also contains `*`.
     Exact(String),
     /// All tests in this directory and below it.
     Below(String),
     /// A glob pattern.
     Glob(Glob),
-    /// A glob pattern for the suite's name and the test's: `mjs*/array*`.
+    /// A glob pattern for the full name, including the suite: `mjs*/array*`.
     Whole(Glob),
-    /// A pattern of Node's runner, for a suite whose tests only that runner can list.
+    /// A pattern in the syntax of Node's runner, for a suite whose tests only that runner can list.
     Components(Arc<PathPattern>),
 }
 
 impl Pattern {
-    /// Returns the pattern for a file's or directory's path, relative to the directory of the tests.
+    /// Returns the pattern for a file's or directory's path, relative to the directory of the
+    /// tests.
     pub fn from_path(path: &str, is_dir: bool) -> Self {
         match (path, is_dir) {
             ("", _) => Self::All,
@@ -92,14 +93,14 @@ impl Selector {
         }
     }
 
-    /// Returns whether a pattern for whole names can match a test of this suite.
+    /// Returns whether a pattern over full names can match a test in this suite.
     pub fn may_be_in(pattern: &Glob, suite: &str) -> bool {
         let start = pattern.literal_prefix();
         let suite = format!("{suite}/");
         suite.starts_with(&start) || start.starts_with(&suite)
     }
 
-    /// Returns the same selector with the text that messages show for it.
+    /// Replaces the text that messages show for this selector.
     pub fn with_text(self, text: &str) -> Self {
         Self {
             text: text.into(),
@@ -107,7 +108,8 @@ impl Selector {
         }
     }
 
-    /// True if the user typed it, rather than the name of a group or nothing.
+    /// Whether the user typed this selector, as opposed to it coming from a group or the default
+    /// selection.
     pub fn is_typed(&self) -> bool {
         self.origin != Origin::Group
     }
@@ -129,9 +131,10 @@ pub struct NameFilter {
 #[derive(Clone, Debug)]
 struct NameGlob {
     glob: Glob,
-    /// The text before each test's name that the pattern matches as well: the suite's name with a slash, or nothing.
+    /// The string prepended to each test's name before matching: the suite's name and a slash, or
+    /// nothing.
     before: String,
-    /// The text that each matching name begins with.
+    /// The literal prefix of every matching name.
     start: String,
     /// The index of the selector.
     selector: usize,
@@ -169,13 +172,14 @@ impl NameFilter {
         filter
     }
 
-    /// True if every test matches, whatever its name.
-    pub fn takes_all(&self) -> bool {
+    /// Whether every test matches, whatever its name.
+    pub fn matches_all(&self) -> bool {
         !self.all.is_empty()
     }
 
-    /// Returns whether a test matches. Calls `matched` with the index of every selector that matches it.
-    pub fn takes(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
+    /// Returns whether a test matches. Calls `matched` with the index of every selector that
+    /// matches it.
+    pub fn matches(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
         let mut taken = false;
         let exact = self.exact.get(name).into_iter().flatten();
         let below = self
@@ -190,7 +194,7 @@ impl NameFilter {
         let globs = self.globs.iter().filter(matches).map(|own| &own.selector);
         let components = self.components.iter();
         let components = components
-            .filter(|(it, _)| it.matches_name(name))
+            .filter(|(pattern, _)| pattern.matches_name(name))
             .map(|(_, i)| i);
         for i in self
             .all
@@ -206,34 +210,36 @@ impl NameFilter {
         taken
     }
 
-    /// As [`Self::takes`], for a test that may be a part of a file: `a/b` also matches where the name `a` does.
-    pub fn takes_part(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
-        let mut taken = self.takes(name, &mut matched);
+    /// Like [`Self::matches`], for a test that may be part of a file: `a/b` also matches if `a`
+    /// does.
+    pub fn matches_with_ancestors(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
+        let mut taken = self.matches(name, &mut matched);
         for (end, _) in name.match_indices('/') {
-            taken |= self.takes(&name[..end], &mut matched);
+            taken |= self.matches(&name[..end], &mut matched);
         }
         taken
     }
 
-    /// Returns texts of which each matching name begins with one. An empty one stands for all tests.
+    /// Returns prefixes such that every matching name starts with one of them. An empty prefix
+    /// covers all tests.
     pub fn prefixes(&self) -> impl Iterator<Item = &str> {
-        let takes_any = self.takes_all() || !self.components.is_empty();
+        let takes_any = self.matches_all() || !self.components.is_empty();
         let below = self.below.iter().map(|(dir, _)| dir);
         let starts = self.globs.iter().map(|own| &own.start);
         let all = self.exact.keys().chain(below).chain(starts);
         all.map(String::as_str).chain(takes_any.then_some(""))
     }
 
-    /// Returns directories, with `/` between components, that contain every test that can match. One may lie in
-    /// another, and an empty one stands for all tests.
+    /// Returns `/`-separated directories that together contain every test that can match. They may
+    /// be nested, and an empty string covers all tests.
     pub fn directories(&self) -> impl Iterator<Item = &str> {
         self.prefixes()
             .map(|start| &start[..start.rfind('/').unwrap_or(0)])
     }
 
-    /// True if tests whose names begin with `prefix` can match.
-    pub fn may_take_below(&self, prefix: &str) -> bool {
-        self.takes_all()
+    /// Whether tests whose names begin with `prefix` can match.
+    pub fn may_match_below(&self, prefix: &str) -> bool {
+        self.matches_all()
             || !self.components.is_empty()
             || self.exact.keys().any(|name| name.starts_with(prefix))
             || self
@@ -256,13 +262,14 @@ pub struct Unmatched {
     pub nearest: Option<String>,
 }
 
-/// Returns a suggestion for a selector that matched none of the tests `names`, as it must be typed.
+/// Suggests an alternative for a selector that matched none of `names`, in the form that the user
+/// would type.
 pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     let suite = &selector.suite;
     let Pattern::Exact(path) = &selector.pattern else {
         return None;
     };
-    // Names have no extension, or one that is easily forgotten.
+    // The user may have added an extension that the name lacks, or omitted one that it has.
     let stem = |name: &'_ str| {
         name.rfind('.')
             .filter(|dot| !name[*dot..].contains('/'))
@@ -294,7 +301,7 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
     Some(typed(&format!("{suite}/{elsewhere}")).into_owned())
 }
 
-/// Returns the directories that a test is in, the innermost first.
+/// Returns a test's ancestor directories, innermost first.
 fn directories(name: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(name.rsplit_once('/'), |(outer, _)| outer.rsplit_once('/'))
         .map(|(outer, _)| outer)
@@ -314,7 +321,7 @@ mod tests {
 
     fn taken_by(filter: &NameFilter, name: &str) -> Vec<usize> {
         let mut by = Vec::new();
-        filter.takes(name, |i| by.push(i));
+        filter.matches(name, |i| by.push(i));
         by
     }
 
@@ -349,9 +356,9 @@ mod tests {
         assert_eq!(taken_by(&filter, "a/b/c/d"), [0]);
         assert!(taken_by(&filter, "a/b").is_empty() && taken_by(&filter, "a/bc").is_empty());
         assert!(
-            filter.may_take_below("a/")
-                && filter.may_take_below("a/b/c/")
-                && !filter.may_take_below("b/")
+            filter.may_match_below("a/")
+                && filter.may_match_below("a/b/c/")
+                && !filter.may_match_below("b/")
         );
         assert_eq!(filter.directories().collect::<Vec<_>>(), ["a/b"]);
     }
@@ -406,7 +413,7 @@ mod tests {
             ("fast/js/", true),
             ("fast/x/", false),
         ] {
-            assert_eq!(filter.may_take_below(prefix), may, "{prefix}");
+            assert_eq!(filter.may_match_below(prefix), may, "{prefix}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! Finds test files.
+//! Walks a suite's directory to find its test files.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -10,20 +10,20 @@ use flotilla_os::{PathExt, ReadRoot};
 
 use crate::kit::error::ReadError;
 
-/// Rules for which of a suite's files are tests.
+/// Rules that determine which of a suite's files are tests.
 #[derive(Clone, Debug, Default)]
 pub struct WalkRules {
     /// Extensions of tests, with the dot. If a test exists with several, the first one wins.
     pub extensions: Vec<String>,
     /// Names of files that are not tests, at any depth.
     pub excluded_files: Vec<String>,
-    /// Endings of the names of files that are not tests.
+    /// Suffixes of file names that are not tests.
     pub excluded_suffixes: Vec<String>,
     /// Names of directories that are not walked, at any depth.
     pub excluded_dirs: Vec<String>,
-    /// The only directories in the root of the walk that contain tests; empty: all.
+    /// If not empty, the only top-level directories that contain tests.
     pub top_dirs: Vec<String>,
-    /// Names of hidden directories that are walked all the same.
+    /// Names of hidden directories that are walked anyway.
     pub hidden_dirs: Vec<String>,
 }
 
@@ -46,18 +46,18 @@ impl WalkRules {
 
 /// A test file.
 pub struct FoundFile<'a> {
-    /// The file's path below the walk's root, without the extension, with `/` between components. Bytes that are not UTF-8 are
-    /// [escaped](with_bytes_shown).
+    /// The file's path below the walk's root, without the extension, with `/` between components.
+    /// Bytes that are not UTF-8 are [escaped](with_bytes_shown).
     pub name: &'a str,
     /// The index of its extension in [`WalkRules::extensions`].
     pub extension: usize,
     /// Whether the path is valid UTF-8.
     pub utf8: bool,
-    /// Whether it is a symbolic link that leads nowhere and, by its name, led to a directory.
+    /// Whether this is a broken symbolic link whose name suggests that it pointed to a directory.
     pub dangles: bool,
 }
 
-/// The location of a test file. Packed into a number, it is the key of a test that is a file.
+/// The location of a test file. Packed into a number, it serves as the key of a file-based test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileKey {
     /// The index of its directory among the suite's test directories.
@@ -85,15 +85,19 @@ impl FileKey {
     }
 }
 
-/// Walks a directory in V8's order: each directory's files in byte order, then its subdirectories in byte order. Hidden
-/// directories are skipped. Symbolic links are followed, except to a directory above: Python's
-/// `os.walk(followlinks=True)` would follow those until paths get too long. A link that leads nowhere counts as a file.
+/// Walks a directory in V8's order: each directory's files in byte order, then its subdirectories
+/// in byte order.
 ///
-/// `enter` returns whether a directory, given as a prefix of names (`a/b/`), can contain relevant tests. Messages for
-/// the user are added to `warnings`. A root that does not exist contains no tests.
+/// Hidden directories are skipped. Symbolic links are followed unless they point to an ancestor,
+/// which Python's `os.walk(followlinks=True)` would follow until the path gets too long. A broken
+/// link is treated as a file.
+///
+/// `enter` returns whether a directory, given as a prefix of names (`a/b/`), can contain relevant
+/// tests. Messages for the user are added to `warnings`. A root that does not exist contains no
+/// tests.
 ///
 /// # Errors
-/// A directory that cannot be read, or a broken link in its place: the tests in it would be missing.
+/// A directory cannot be read or is a broken link, so its tests would be missing.
 pub fn walk(
     root: &ReadRoot,
     rules: &WalkRules,
@@ -111,7 +115,8 @@ pub fn walk(
     while let Some(directory) = pending.pop() {
         let (mut files, mut subdirectories) = match directory.read(root) {
             Ok(entries) => entries,
-            // The root is optional, and another directory was removed after its name was read.
+            // The root is optional, and any other directory must have been removed since its parent
+            // was listed.
             Err(e) if e.kind() == ErrorKind::NotFound => continue,
             Err(source) => {
                 return Err(ReadError {
@@ -133,9 +138,9 @@ pub fn walk(
                     .any(|dir| name.as_os_str() == dir.as_str())
             });
         }
-        // A broken link is read as a file, because nothing says what it led to. If its name looks
-        // like that of a directory in which selected tests could be, it is an error: the run would
-        // silently lack all of those tests.
+        // A broken link is treated as a file, because its target's type is unknown. But if its name
+        // looks like a directory that could contain selected tests, report an error, since the run
+        // would otherwise silently omit all of them.
         for (file, dangles) in &files {
             let text = text_of(file);
             let dangles = *dangles && !has_extension(&text) && rules.walks(file);
@@ -149,7 +154,8 @@ pub fn walk(
                 }
                 continue;
             };
-            // V8's runner in Python would list both and run the first one twice.
+            // The same test may exist with several extensions. V8's Python runner would list both
+            // and run the first one twice.
             let first = rules.extensions[..extension].iter().find(|other| {
                 let name = OsString::from(format!("{stem}{other}"));
                 files.binary_search_by(|(file, _)| file.cmp(&name)).is_ok()
@@ -174,23 +180,22 @@ pub fn walk(
             });
         }
         subdirectories.retain(|(name, _)| rules.walks(name));
-        // The last directory pushed is walked next.
+        // Push in reverse order, because the last directory pushed is walked next.
         for (name, is_link) in subdirectories.into_iter().rev() {
             let prefix = format!("{}{}/", directory.prefix, text_of(&name));
             if !enter(&prefix) {
                 continue;
             }
             let path = directory.path.join(&name);
-            // Each directory carries the links that were followed on the way to it. A link whose
-            // target contains any of the directories that these links lie in would lead in a
-            // circle.
+            // Each directory tracks the links that were followed to reach it. A link forms a cycle
+            // if its target contains the parent directory of any of those links.
             let links = if is_link {
                 match directory.follow(&path) {
                     Ok(Some(links)) => links,
                     Ok(None) => {
                         let path = path.display();
                         warnings.push(format!(
-                            "not following {path}: it links to a directory above it"
+                            "not following {path}: it links to an ancestor directory"
                         ));
                         continue;
                     }
@@ -228,12 +233,13 @@ struct Directory {
     /// The prefix of its tests' names.
     prefix: String,
     utf8: bool,
-    /// The real paths of the directories that contain the symbolic links on the way to this one.
+    /// The real paths of the parent directories of the symbolic links that were followed to reach
+    /// this directory.
     links: Vec<PathBuf>,
 }
 
-/// The names of files with whether each is a link that leads nowhere, and the names of subdirectories with whether each
-/// is a symbolic link. Both are in byte order.
+/// A directory's files, each with whether it is a broken link, and its subdirectories, each with
+/// whether it is a symbolic link. Both are in byte order.
 type Entries = (Vec<(OsString, bool)>, Vec<(OsString, bool)>);
 
 impl Directory {
@@ -242,7 +248,7 @@ impl Directory {
         let mut subdirectories = Vec::new();
         for entry in root.list(&self.path)? {
             let entry = entry?;
-            // The file type comes with the name; only links need another system call.
+            // The directory entry includes the file type, so only links need another system call.
             let kind = entry.file_type()?;
             if !kind.is_symlink() {
                 let entries = if kind.is_dir() {
@@ -256,7 +262,8 @@ impl Directory {
             match fs::metadata(self.path.join(entry.file_name())) {
                 Ok(target) if target.is_dir() => subdirectories.push((entry.file_name(), true)),
                 Ok(_) => files.push((entry.file_name(), false)),
-                // The link's target may be a directory. If tests may be in it, following the link will fail.
+                // The target may be a directory. Treat it as one, so that the walk fails if it
+                // could contain selected tests.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                     subdirectories.push((entry.file_name(), true));
                 }
@@ -268,8 +275,8 @@ impl Directory {
         Ok((files, subdirectories))
     }
 
-    /// Returns the chain of links that leads to the target of the link at `path`, or `None` if the target is a directory
-    /// above.
+    /// Returns the chain of links that leads to the target of the link at `path`, or `None` if
+    /// following it would form a cycle.
     ///
     /// # Errors
     /// The target cannot be resolved.
@@ -282,8 +289,8 @@ impl Directory {
     }
 }
 
-/// Returns a test file's name without its extension, and the index of the extension. Returns `None` if the file is not
-/// a test.
+/// Returns a test file's name without its extension, and the index of the extension. Returns `None`
+/// if the file is not a test.
 fn test_name<'a>(file: &'a str, rules: &WalkRules) -> Option<(&'a str, usize)> {
     let found = rules
         .extensions

@@ -1,4 +1,4 @@
-//! The facts that all tests of a run share, in terms that hold for every layout.
+//! The facts that all tests in a run share, in a form that is independent of the layout.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,25 +9,25 @@ use flotilla_messages::untrusted::is_harmful;
 use flotilla_messages::{Arg, CrashRule, Program, System};
 use flotilla_os::ReadRoot;
 
-use super::Bound;
+use super::LocalOnly;
 use crate::expectations::{Syntax, Variables, Vocabulary};
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Sharding, Shell, split_option};
 use crate::kit::{owned, text_arg};
 
-/// The variant that every tree has, and the group of suites that runs if none is named.
+/// The variant that every tree has, and the group of suites that runs if none is specified.
 pub const DEFAULT: &str = "default";
 
 /// The alias for all variants.
 pub const EXHAUSTIVE: &str = "exhaustive";
 
-/// Names with lists of strings, in source order.
+/// Named lists of strings, in source order.
 pub type Lists = Vec<(String, Vec<String>)>;
 
 /// The layout of a tree, which provides its build, its variants and its groups of suites.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Layout {
-    /// Any project that is neither of the other two.
+    /// Any project that is neither V8 nor Node.js.
     #[default]
     Plain,
     /// A checkout of V8, or a directory of suites in V8's format.
@@ -36,18 +36,18 @@ pub enum Layout {
     Node,
 }
 
-/// The facts that all tests of a run share. The [`Layout`] works them out.
+/// The facts that all tests in a run share, as determined by the [`Layout`].
 #[derive(Debug)]
 pub struct RunFacts {
     /// The options that the tree was opened with.
     pub options: Options,
-    /// The directory of the suites.
+    /// The directory that contains the suites.
     pub test_root: PathBuf,
-    /// The words before every command (`--command-prefix`).
+    /// The arguments prepended to every command (`--command-prefix`).
     pub prefix: Vec<String>,
     /// The version whose rules apply, for the user: `V8 9.2`, `Node.js 18.20`.
     pub version: Option<String>,
-    /// The rules by which the tree's own runner plans a run.
+    /// The rules by which the upstream runner plans a run.
     pub rules: TreeRules,
     /// The build under test.
     pub build: Build,
@@ -55,9 +55,9 @@ pub struct RunFacts {
     pub variants: Variants,
     /// The groups of suites, with their members.
     pub groups: Lists,
-    /// The words that status files may use, if the tree's own runner lists them.
+    /// The keywords allowed in status files, if the upstream runner lists them.
     pub keywords: Option<Vec<String>>,
-    /// The environment variables at which the tree's own runner turns quiet.
+    /// The environment variables that put the upstream runner in quiet mode.
     pub quiet_variables: Vec<String>,
 }
 
@@ -65,11 +65,12 @@ impl RunFacts {
     /// Returns the facts of a tree that has one variant and no groups.
     ///
     /// # Errors
-    /// `--command-prefix` has an open quote.
+    /// Fails if `--command-prefix` contains an unterminated quote.
     pub fn new(mut options: Options, rules: TreeRules, build: Build) -> Result<Self, OpenError> {
         if options.shard.is_some() && rules.sharding != Sharding::Hash {
-            // Where tests are dealt in turn, a test's shard depends on all others.
-            options.recalled.clear();
+            // With round-robin sharding, a test's shard depends on all other tests, so the listing
+            // cannot be limited to those of the previous run.
+            options.previous_tests.clear();
         }
         Ok(Self {
             test_root: options.test_root(),
@@ -110,7 +111,8 @@ impl RunFacts {
             if let Some((_, members)) = aliases.iter_mut().find(|(alias, _)| alias == EXHAUSTIVE) {
                 members.push(name.clone());
             }
-            // Conditions can then say `variant == ion`, unless the name already means something else.
+            // Conditions can then use `variant == ion`, unless the name already means something
+            // else.
             if self.build.variables.get(name).is_none() {
                 self.build.variables.set(name, name.as_str());
             }
@@ -123,23 +125,23 @@ impl RunFacts {
         &self.options.root
     }
 
-    /// Returns a path relative to the root if it is below it, as messages show it.
+    /// Returns a path as messages show it: relative to the root if it is inside the tree.
     pub fn relative<'a>(&self, path: &'a Path) -> &'a Path {
         path.strip_prefix(self.root()).unwrap_or(path)
     }
 
-    /// Returns a path of a suite relative to the root.
+    /// Returns a suite's path relative to the root.
     ///
     /// # Errors
-    /// The path is outside the tree, which binds the suite to this machine.
-    pub fn input_path(&self, path: &Path, suite: &str) -> Result<PathBuf, Bound> {
+    /// Fails if the path is outside the tree, which restricts the suite to this machine.
+    pub fn input_path(&self, path: &Path, suite: &str) -> Result<PathBuf, LocalOnly> {
         match path.strip_prefix(self.root()) {
             Ok(path) => Ok(path.to_owned()),
-            Err(_) => Err(Bound::Suite(suite.to_owned())),
+            Err(_) => Err(LocalOnly::Suite(suite.to_owned())),
         }
     }
 
-    /// Returns the time limit in seconds, with all factors that do not depend on the test.
+    /// Returns the timeout in seconds, including all factors that do not depend on the test.
     pub fn timeout(&self) -> f64 {
         self.options.timeout.map_or(self.rules.timeout, f64::from) * self.build.timeout_factor
     }
@@ -155,7 +157,8 @@ impl RunFacts {
         self.program(self.rules.shell)
     }
 
-    /// Returns the build's program of this name. `--shell` stands in for the [engine](Self::engine) alone.
+    /// Returns the build's program with this name. `--shell` replaces only the
+    /// [engine](Self::engine).
     pub fn program(&self, name: &str) -> Program {
         let root = self.root();
         let at = |path: &Path| program_at(root, path);
@@ -169,7 +172,8 @@ impl RunFacts {
         }
     }
 
-    /// Returns the directory of the build's programs: `--shell-dir`, or else the build's own.
+    /// Returns the directory that contains the build's programs: `--shell-dir`, or else the build
+    /// directory.
     pub fn program_dir(&self) -> Option<PathBuf> {
         match &self.options.suites.shell_dir {
             Some(dir) => Some(self.root().join(dir)),
@@ -177,9 +181,9 @@ impl RunFacts {
         }
     }
 
-    /// Returns what `{build}` stands for in custom suites. Outside of V8's trees, a build needs no configuration: it is
-    /// `--outdir`, or else `out` or `build`.
-    pub fn build_of_suites(&self) -> Option<PathBuf> {
+    /// Returns what `{build}` expands to in custom suites. Outside V8 trees, a build needs no
+    /// configuration file: it is `--outdir`, or else `out` or `build`.
+    pub fn custom_build_dir(&self) -> Option<PathBuf> {
         if let Some(dir) = self.program_dir() {
             return Some(dir);
         }
@@ -195,49 +199,55 @@ impl RunFacts {
     }
 
     /// Returns the build's directory relative to the root; empty without a build.
-    pub fn build_place(&self) -> String {
+    pub fn relative_build_dir(&self) -> String {
         let dir = self.build.dir.as_deref().unwrap_or(Path::new(""));
         self.relative(dir).display().to_string()
     }
 
-    /// Returns ` (ninja -C out/x64.release d8)` for a program in the build's directory, and nothing for one elsewhere.
-    pub fn how_to_make(&self, program: &Path) -> String {
+    /// Returns ` (ninja -C out/x64.release d8)` for a program in the build's directory, and nothing
+    /// for one elsewhere.
+    pub fn build_hint(&self, program: &Path) -> String {
         match self.build.dir.as_ref().map(|dir| program.strip_prefix(dir)) {
-            Some(Ok(target)) => format!(" (ninja -C {} {})", self.build_place(), target.display()),
+            Some(Ok(target)) => format!(
+                " (ninja -C {} {})",
+                self.relative_build_dir(),
+                target.display()
+            ),
             _ => String::new(),
         }
     }
 }
 
-/// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` may be left out.
+/// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` may
+/// be omitted.
 pub fn program_at(root: &Path, path: &Path) -> Program {
     let path = normalize(&root.join(path));
     let completed = System::HOST.program(&path);
-    // A script such as `engine.js` may be what `--command-prefix` runs.
-    let is_meant = path.extension().is_some() && path.is_file();
-    Program::Shell(Arg::below(root, if is_meant { &path } else { &completed }))
+    // Do not append `.exe` to a script such as `engine.js`, which `--command-prefix` may run.
+    let is_exact = path.extension().is_some() && path.is_file();
+    Program::Shell(Arg::below(root, if is_exact { &path } else { &completed }))
 }
 
-/// The rules by which a tree's own runner plans a run.
+/// The rules by which the upstream runner plans a run.
 #[derive(Clone, Copy, Debug)]
 pub struct TreeRules {
     /// The layout.
     pub layout: Layout,
-    /// The name of the program that `--shell` stands in for.
+    /// The name of the program that `--shell` replaces.
     pub shell: &'static str,
-    /// The time limit in seconds before all factors, unless `--timeout` sets it.
+    /// The base timeout in seconds, unless `--timeout` overrides it.
     pub timeout: f64,
-    /// The factor for the time limit of slow tests.
+    /// The timeout multiplier for slow tests.
     pub slow_factor: f64,
-    /// Which ends of the tests of custom suites are crashes.
+    /// Which exit statuses are treated as crashes in custom suites.
     pub crashes: CrashRule,
     /// How tests are divided among shards.
     pub sharding: Sharding,
-    /// The words of status files.
+    /// The keywords of status files.
     pub vocabulary: Vocabulary,
     /// The syntax of status files.
     pub syntax: Syntax,
-    /// Whether a test marked HEAVY also counts as marked SLOW.
+    /// Whether a test marked HEAVY is also treated as SLOW.
     pub heavy_is_slow: bool,
     /// Whether HEAVY tests run before SLOW ones.
     pub heavy_first: bool,
@@ -245,18 +255,20 @@ pub struct TreeRules {
     pub skips_slow: bool,
     /// Whether outcomes filter tests before variants are applied as well as after.
     pub filters_before_variants: bool,
-    /// Whether the tree has V8's runner, which needs a build and passes over directories that it cannot use.
+    /// Whether the tree contains V8's runner, which requires a build and ignores directories that
+    /// it cannot use.
     pub has_runner: bool,
-    /// Whether the architecture and the mode of the build mean something to the tests.
+    /// Whether the build's architecture and mode are meaningful to the tests.
     pub has_product: bool,
-    /// Whether the tree is newer than the known versions. What is not understood in it makes results doubtful.
+    /// Whether the tree is newer than all known versions. If so, anything that is not understood
+    /// makes the results unreliable.
     pub is_newer: bool,
-    /// How the tree's own runner conducts a run.
+    /// The upstream runner's conventions for a run.
     pub conventions: Conventions,
 }
 
 impl TreeRules {
-    /// Returns the rules of a tree without peculiarities.
+    /// Returns the default rules.
     pub fn new(layout: Layout, shell: &'static str, timeout: f64) -> Self {
         Self {
             layout,
@@ -280,23 +292,24 @@ impl TreeRules {
 }
 
 bitflags::bitflags! {
-    /// Habits of a tree's own runner, which a run in that tree follows too.
+    /// Behaviours of the upstream runner that a run in the same tree also follows.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Conventions: u8 {
-        /// Tests get a seed, so that repeating them with other seeds makes a difference.
+        /// Tests receive a random seed, so repeating them with other seeds is meaningful.
         const PASSES_SEED = 1;
-        /// Each run draws a new seed for its commands, so that no result of an earlier run can be reused.
+        /// Each run picks a new seed for its commands, so results from earlier runs cannot be
+        /// reused.
         const NEW_SEED_EACH_RUN = 1 << 1;
         /// A test that fails and then passes in a rerun makes the run fail.
         const FLAKY_FAILS = 1 << 2;
-        /// Reaching the total timeout is a regular end of the run, not a failure.
+        /// Reaching the total timeout ends the run normally, and is not a failure.
         const TOTAL_TIMEOUT_PASSES = 1 << 3;
-        /// Logs of the schedule and of memory are written beside the JSON results.
+        /// Schedule and memory logs are written next to the JSON results.
         const WRITES_LOGS = 1 << 4;
     }
 }
 
-/// The build under test, and what it means for all tests.
+/// The build under test, and its effects on all tests.
 #[derive(Debug, Default)]
 pub struct Build {
     /// The build's directory; `None` if the tree has no build.
@@ -305,26 +318,27 @@ pub struct Build {
     pub arch: String,
     /// The build's mode.
     pub mode: Mode,
-    /// The options that it was made with, for the user.
+    /// The options that the build was configured with, for display.
     pub detected: Vec<String>,
-    /// The variables and constants that conditions of expectations can use.
+    /// The variables and constants available to conditions in expectations.
     pub variables: Variables,
     /// `--extra-flags`, and the flags that other options and the build add to them.
     pub extra_flags: Vec<String>,
-    /// The environment variables for its sanitizers.
+    /// The environment variables for the build's sanitizers.
     pub env: BTreeMap<String, String>,
-    /// A file that its programs need besides those in their directory, relative to the root.
+    /// The symbolizer, which the programs need in addition to the files in their directory,
+    /// relative to the root.
     pub symbolizer: Option<&'static str>,
-    /// The factor by which its tests may take longer than those of an ordinary release build.
+    /// The timeout multiplier, relative to an ordinary release build.
     pub timeout_factor: f64,
     /// Whether tests are judged by comparing their allocations in several runs.
     pub is_predictable: bool,
-    /// Whether tests run in the default variant alone, even if others were requested.
+    /// Whether tests run only in the default variant, even if others were requested.
     pub runs_default_only: bool,
 }
 
 impl Build {
-    /// Returns why the build runs none but its checkout's own suites, if so.
+    /// Returns the reason if the build can only run the suites from its checkout.
     pub fn skips_other_suites(&self) -> Option<&'static str> {
         let reason = "predictable builds can only check V8's own tests";
         self.is_predictable.then_some(reason)
@@ -337,15 +351,16 @@ pub enum Mode {
     /// Optimized, without checks.
     #[default]
     Release,
-    /// Optimized, with checks. Status files and time limits treat it as a debug build.
+    /// Optimized, with checks. Status files and timeouts treat it as a debug build.
     ReleaseWithDchecks,
     /// A debug build.
     Debug,
-    /// Classic trees: a debug build with optimizations.
+    /// A debug build with optimizations. Only in old V8 versions.
     OptDebug,
-    /// Classic trees: a release build with checks. Status files treat it as a debug build.
+    /// A release build with checks, which status files treat as a debug build. Only in old V8
+    /// versions.
     TryRelease,
-    /// Classic trees: [`Self::TryRelease`] with slow checks.
+    /// Like [`Self::TryRelease`], with slow checks. Only in old V8 versions.
     SlowRelease,
 }
 
@@ -380,7 +395,7 @@ pub struct Variant {
 /// Checks that a name can be typed in `--variants` and written in a list of known failures.
 ///
 /// # Errors
-/// The message for the user.
+/// Returns a user-facing message if the name is invalid.
 pub fn check_variant_name(name: &str) -> Result<(), String> {
     if name.is_empty()
         || name.contains(|c: char| c.is_whitespace() || is_harmful(c) || ",()".contains(c))
@@ -402,18 +417,20 @@ pub struct Variants {
     pub fast: Vec<Variant>,
     /// The names that stand for several variants.
     pub aliases: Lists,
-    /// A variant that stands for an alias if it is the only name in a list, and that alias.
+    /// A variant that is treated as an alias when it is the only name in a list, and that alias.
     pub sole_alias: Option<(&'static str, &'static str)>,
     /// The file that defines the variants, relative to the root; empty if they are built in.
     pub file: &'static str,
-    /// Why the tree may have further variants.
-    pub doubts: Vec<String>,
-    /// Whether the doubts are so grave that nobody can tell which tests are to run.
+    /// Reasons why this list of variants may be incomplete.
+    pub warnings: Vec<String>,
+    /// Whether the problems in [`Self::warnings`] make it impossible to determine which tests
+    /// should run.
     pub are_unknown: bool,
 }
 
 impl Variants {
-    /// Returns the variant `default` alone. The usual aliases all stand for it, so that one command works in any tree.
+    /// Returns a set with only the `default` variant. The usual aliases all expand to it, so that
+    /// the same command works in any tree.
     pub fn only_default() -> Self {
         let aliases = ["dev", "more", EXHAUSTIVE, "extra"];
         Self {
@@ -436,8 +453,9 @@ impl Variants {
             .collect()
     }
 
-    /// Returns the variants that a comma-separated list of names and aliases stands for, in the order they run. `None`
-    /// stands for `dev`. The list may also contain the names in `of_tests`, which only some tests have.
+    /// Expands a comma-separated list of names and aliases to variants, in the order in which they
+    /// run. `None` means `dev`. The list may also contain the names in `of_tests`, which only some
+    /// tests define.
     ///
     /// # Errors
     /// A name is neither a variant nor an alias, or the variants are unknown.
@@ -447,7 +465,7 @@ impl Variants {
         of_tests: &[String],
     ) -> Result<Vec<Variant>, OpenError> {
         if self.are_unknown {
-            return Err(OpenError::NoTables(self.doubts.clone()));
+            return Err(OpenError::NoTables(self.warnings.clone()));
         }
         let list = match list {
             None | Some("") => "dev",
@@ -476,7 +494,7 @@ impl Variants {
                 nearest: nearest(unknown, names.iter().chain(&aliases).copied()).map(String::from),
                 variants: owned(&names),
                 aliases: owned(&aliases),
-                doubts: self.doubts.clone().into(),
+                warnings: self.warnings.clone().into(),
             });
         }
         let selected = self

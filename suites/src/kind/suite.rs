@@ -1,4 +1,4 @@
-//! An open suite of any kind, one of its tests, and what the planner tells them and asks of them.
+//! The traits for an open suite and its tests, and the data that they exchange with the planner.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -11,7 +11,7 @@ use flotilla_messages::{
     TestCase, TestName,
 };
 
-use super::{DEFAULT, OwnTest, RunFacts};
+use super::{DEFAULT, RunFacts, UpstreamTest};
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
 use crate::kit::cause::Cause;
@@ -19,14 +19,14 @@ use crate::kit::error::ReadError;
 
 /// A suite of some kind, opened for one run.
 ///
-/// Several threads call its methods.
+/// Its methods are called from several threads.
 pub trait SuiteKind: fmt::Debug + Send + Sync {
-    /// Returns what holds for all tests. It is called once.
+    /// Returns the properties shared by all tests. Called once.
     fn info(&self) -> SuiteInfo;
 
-    /// Calls `visit` with the name and the key of each test, in the order in which tests start. A directory (`a/b/`)
-    /// for which `enter` returns false contains no requested test and need not be walked. Messages for the user are
-    /// added to `warnings`.
+    /// Calls `visit` with the name and the key of each test, in the order in which tests start. A
+    /// directory (`a/b/`) for which `enter` returns false contains no requested test and need not
+    /// be walked. Messages for the user are added to `warnings`.
     ///
     /// # Errors
     /// A directory cannot be read, so that tests may be missing.
@@ -42,20 +42,21 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         true
     }
 
-    /// Returns the variants of a test that names its own. It runs in these, and in no others.
+    /// Returns the variants that a test declares, if any. The test runs in exactly these variants.
     fn variants_of(&self, _test: TestKey) -> Option<Vec<&str>> {
         None
     }
 
-    /// Returns the file of a test, in a suite where files that differ only in their extension are tests of one name.
+    /// Returns a test's file, in a suite where files that differ only in their extension share a
+    /// test name.
     fn file(&self, _test: TestKey) -> Option<TestFile<'_>> {
         None
     }
 
-    /// Reads the sources of these tests in advance, since all of them are about to be listed.
+    /// Prefetches the sources of these tests, which are all about to be listed.
     fn read_ahead(&self, _names: &[&str]) {}
 
-    /// Returns why the file of this name is not among the tests, if there is such a file.
+    /// Returns why the file with this name is not listed as a test, if such a file exists.
     fn unlisted(&self, _name: &str) -> Option<Cause> {
         None
     }
@@ -69,16 +70,21 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// The reason why the test cannot run.
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError>;
 
-    /// Whether this kind can start and judge a test as the tree's own runner has described it.
-    fn can_follow(&self, _own: &OwnTest) -> bool {
+    /// Whether this kind can run and judge a test from the upstream runner's description of it.
+    fn supports_upstream(&self, _upstream: &UpstreamTest) -> bool {
         false
     }
 
-    /// Builds the test case of such a test. The status flags of `context` are only those that the runner cannot know.
+    /// Builds a test case from the upstream runner's description. `context` only contains the
+    /// status flags that the upstream runner does not know about.
     ///
     /// # Errors
     /// The reason why the test cannot run.
-    fn follow(&self, _own: &OwnTest, _context: CaseContext<'_>) -> Result<TestCase, TestError> {
+    fn case_from_upstream(
+        &self,
+        _upstream: &UpstreamTest,
+        _context: CaseContext<'_>,
+    ) -> Result<TestCase, TestError> {
         Err(FileError::NoSuchTest.into())
     }
 
@@ -86,25 +92,26 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     ///
     /// # Errors
     /// The reason why the tests can run only on this machine.
-    fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, Bound>;
+    fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, LocalOnly>;
 }
 
-/// What holds for all tests of a suite.
+/// The properties shared by all tests in a suite.
 #[derive(Clone, Debug, Default)]
 pub struct SuiteInfo {
     /// The variants that the tests run in.
     pub variants: VariantChoice,
     /// The programs that the tests run. The one that most tests run comes first.
     pub programs: Vec<Program>,
-    /// The absolute paths of the directories that have only tests and their harness, and nothing of the engine.
+    /// The absolute paths of the directories that contain only tests and their harness, and no part
+    /// of the engine.
     pub directories: Vec<PathBuf>,
-    /// The further files and directories that the suite says its tests need, relative to the root.
+    /// Additional files and directories that the suite declares as inputs, relative to the root.
     pub inputs: Vec<PathBuf>,
-    /// The keys of the options that the suite uses, of those that only some suites have.
+    /// The keys of the suite-specific options that this suite uses.
     pub options: Vec<String>,
-    /// The tests that the engine must get right on each machine before its verdicts count.
+    /// The tests that the engine must pass on each machine before its verdicts are accepted.
     pub smoke_tests: Vec<SmokeTest>,
-    /// How the tests' [`Labels`] are summed up, if they have any.
+    /// How the tests' [`Labels`] are aggregated, if they have any.
     pub scoring: Option<Scoring>,
     /// Why none of the tests run on this build, if so. They are then listed as skipped.
     pub skipped: Option<&'static str>,
@@ -114,32 +121,37 @@ pub struct SuiteInfo {
     pub has_setup: bool,
     /// Whether the tests are [serial](TestCase::serial).
     pub is_serial: bool,
-    /// Whether the tests get the caller's LANG. V8's runner sets it to `en_US.UTF-8` (V8 9.2 `base_runner.py`).
+    /// Whether the tests inherit the caller's LANG. V8's runner sets it to `en_US.UTF-8` (V8 9.2
+    /// `base_runner.py`).
     pub keeps_lang: bool,
     /// Whether programs without a directory are searched for in PATH.
     pub looks_in_path: bool,
     /// Whether the tests are printed without their variant.
     pub omits_variant: bool,
-    /// Whether a predictable build can compare the allocations of none of the tests. It does not list them then.
+    /// Whether the suite's tests are excluded on a predictable build, because their allocations
+    /// cannot be compared between runs.
     pub is_unpredictable: bool,
-    /// Whether the words in a test's source fail to tell it from other tests, so that they are not matched with a change.
+    /// Whether the tests' sources share so many words that matching them against a diff is useless
+    /// for predicting failures.
     pub has_similar_sources: bool,
-    /// Whether the tests' sources determine which instances the tests have, and whether they are skipped.
-    pub sources_choose: bool,
-    /// Whether a run goes on after many unexpected outcomes by default, because no engine passes all tests.
+    /// Whether a test's source must be read to determine its instances and whether it is skipped.
+    pub instances_depend_on_source: bool,
+    /// Whether a run continues after many unexpected outcomes by default, because no engine passes
+    /// all tests.
     pub allows_many_failures: bool,
     /// Whether the suite may need data that V8's `DEPS` fetches and a checkout alone lacks.
     pub may_lack_data: bool,
-    /// Whether the tree's own runner may list an instance twice.
+    /// Whether the upstream runner may list an instance twice.
     pub is_listed_twice: bool,
 }
 
-/// The file of a test whose name does not tell it.
+/// A test's file, for suites in which the test name alone does not identify the file.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TestFile<'a> {
     /// The path, relative to the suite's directory.
     pub path: &'a str,
-    /// What tells the test from an earlier one of the same name, if there is one.
+    /// The suffix that distinguishes the test from an earlier one with the same name, if there is
+    /// one.
     pub detail: Option<&'static str>,
     /// Whether another test has the same name.
     pub has_module_sibling: bool,
@@ -152,27 +164,27 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
         Strictness::Sloppy
     }
 
-    /// True if the test has no instances and is not listed.
-    fn is_left_out(&self) -> bool {
+    /// Whether the test has no instances and is not listed.
+    fn is_excluded(&self) -> bool {
         false
     }
 
     /// Returns the reason why the test does not run, regardless of its expectation.
-    fn skipped(&self) -> Option<&SkippedByHost> {
+    fn skipped(&self) -> Option<&SourceSkip> {
         None
     }
 
-    /// Returns what is behind [`Self::is_left_out`] or [`Self::skipped`].
-    fn withheld(&self) -> Option<Cause> {
+    /// Returns the cause of [`Self::is_excluded`] or [`Self::skipped`].
+    fn skip_cause(&self) -> Option<Cause> {
         None
     }
 
-    /// Returns the flags that the kind itself gives the test.
-    fn own_flags(&self) -> OwnFlags {
-        OwnFlags::default()
+    /// Returns the flags that the kind itself passes to the test.
+    fn kind_flags(&self) -> KindFlags {
+        KindFlags::default()
     }
 
-    /// Returns the features of test262 that the test needs.
+    /// Returns the test262 features that the test requires.
     fn features(&self) -> &[String] {
         &[]
     }
@@ -182,7 +194,7 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
         None
     }
 
-    /// True if a predictable build can compare the allocations of an instance.
+    /// Whether a predictable build can compare the allocations of an instance.
     fn is_predictable(&self, _context: &CaseContext<'_>) -> bool {
         true
     }
@@ -194,7 +206,8 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError>;
 }
 
-/// Why a test cannot run. The kinds have errors of their own besides [`FileError`], which a run only shows.
+/// Why a test cannot run: a [`FileError`], or an error specific to the kind. A run only displays
+/// it.
 pub type TestError = Box<dyn Error + Send + Sync>;
 
 /// Why a test of any kind cannot run.
@@ -203,21 +216,21 @@ pub enum FileError {
     /// The suite has no test with this key.
     #[error("there is no such test")]
     NoSuchTest,
-    /// The name of the test's file cannot be an argument.
+    /// The test's file name is not UTF-8, so it cannot be passed as an argument.
     #[error("its file name is not UTF-8")]
     NameNotUtf8,
-    /// The source of the test, in this file, has a mistake.
+    /// The test's source, in this file, is invalid.
     #[error("{0} ({path})", path = .1.display())]
     Invalid(#[source] TestError, PathBuf),
 }
 
-/// The key that identifies a test within its kind. Only the kind knows what the number means.
+/// The key that identifies a test within its kind. The number is opaque outside the kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TestKey(pub u32);
 
 impl TestKey {
-    /// The key of a test that only the tree's own runner has found.
-    pub const FOREIGN: Self = Self(u32::MAX);
+    /// The key of a test that only the upstream runner found.
+    pub const UPSTREAM_ONLY: Self = Self(u32::MAX);
 }
 
 /// One of a suite's tests.
@@ -227,7 +240,7 @@ pub struct TestRef<'a> {
     pub name: &'a str,
     /// The key that [`SuiteKind::tests`] passed with the name.
     pub key: TestKey,
-    /// The outcomes that hold in all variants.
+    /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
 }
 
@@ -267,39 +280,44 @@ impl Strictness {
 
 /// The reason why a test is skipped regardless of its expectation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SkippedByHost {
-    /// The reason in words, or the option that skips the test.
+pub struct SourceSkip {
+    /// A human-readable reason, or the option that skips the test.
     pub reason: String,
-    /// True if the host cannot run the test; false if an option excludes it.
+    /// Whether the test is skipped because the host cannot run it, rather than because of an
+    /// option.
     pub by_host: bool,
-    /// The line of the host's file that says so, from 1.
+    /// The 1-based line in the host's file that causes the skip.
     pub line: Option<usize>,
 }
 
-/// The flags that a kind of suite gives a test, besides those of rules, variants and options.
+/// The flags that a suite kind passes to a test, in addition to those from rules, variants and
+/// options.
 #[derive(Clone, Debug, Default)]
-pub struct OwnFlags {
-    /// Those of the build and its mode.
+pub struct KindFlags {
+    /// The flags from the build and its mode.
     pub build: Vec<String>,
-    /// Those of the test's source and of its suite.
-    pub written: Vec<String>,
+    /// The flags from the test's source and its suite.
+    pub from_source: Vec<String>,
     /// The file that describes the suite.
     pub suite_file: PathBuf,
 }
 
-/// The subset of a run's variants in which a suite's tests run, unless a status file says otherwise for a test.
+/// The subset of a run's variants in which a suite's tests run, unless a status file overrides it
+/// for a test.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VariantChoice {
-    /// The only variants that the tests run in, if they are selected; empty: all selected variants.
+    /// The only variants that the tests run in, if selected. Empty means all selected variants.
     pub only: Vec<String>,
-    /// True if the tests run in the fast variants with special flags, like tests marked FAST_VARIANTS.
+    /// Whether the tests run in the fast variants with special flags, like tests marked
+    /// FAST_VARIANTS.
     pub fast: bool,
-    /// A variant in which the tests run even if it is not selected, as an index into the run's variants.
-    pub also: Option<usize>,
+    /// A variant in which the tests run even if it is not selected, as an index into the run's
+    /// variants.
+    pub forced_variant: Option<usize>,
 }
 
 impl VariantChoice {
-    /// Returns the choice of a suite whose tests take no flags of variants.
+    /// Returns the choice for a suite whose tests accept no variant flags.
     pub fn only_default() -> Self {
         Self {
             only: vec![DEFAULT.into()],
@@ -308,7 +326,7 @@ impl VariantChoice {
     }
 }
 
-/// How the [`Labels`] of a suite's tests are summed up into a score of conformance.
+/// How the [`Labels`] of a suite's tests are aggregated into a conformance score.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scoring {
     /// By the features and editions of the language, as for test262.
@@ -320,21 +338,22 @@ pub enum Scoring {
     BySubtest,
 }
 
-/// An empty script on every machine where an engine runs. Most engines are probed with it as their argument.
-pub const EMPTY: &str = "/dev/null";
+/// A path that is an empty script on every machine that runs engines. Most engines are probed by
+/// passing it as their argument.
+pub const EMPTY_SCRIPT: &str = "/dev/null";
 
 /// Inputs and programs that another machine needs to run the tests of a suite.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
     /// Directories and files, relative to the root. A directory includes everything below it.
     pub paths: Vec<PathBuf>,
-    /// The programs that tests run. Interpreters are not included: an interpreter is useless without its library, and a
-    /// machine that has the library has the interpreter.
+    /// The programs that tests run. Interpreters are not included: an interpreter is useless
+    /// without its library, and a machine that has the library has the interpreter.
     pub engines: Vec<Engine>,
-    /// True if any test is a program itself.
+    /// Whether any test may itself be a native executable.
     pub native: bool,
-    /// True if tests may load files from elsewhere in the tree.
-    pub rest: bool,
+    /// Whether tests may load files from elsewhere in the tree.
+    pub may_read_whole_tree: bool,
 }
 
 /// A program that tests run.
@@ -342,39 +361,42 @@ pub struct Needs {
 pub struct Engine {
     /// The program.
     pub program: Program,
-    /// The argument for a command that shows whether the program runs, or `None` if no such argument is known.
+    /// The argument with which to check that the program runs, or `None` if no such argument is
+    /// known.
     pub probe: Option<&'static str>,
-    /// Whether it runs the suite's tests in general. Setup commands and the programs of single tests do not.
+    /// Whether this is the program that runs most of the suite's tests, as opposed to a setup
+    /// command or a program for individual tests.
     pub is_main: bool,
 }
 
 /// The reason why the tests can run only on this machine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Bound {
-    /// Coverage is collected in a directory of this machine.
-    #[error("--sancov-dir names a directory on this machine")]
+pub enum LocalOnly {
+    /// Coverage is collected in a local directory.
+    #[error("--sancov-dir refers to a directory on this machine")]
     Coverage,
-    /// The words before the command name programs of this machine.
-    #[error("--command-prefix names a program on this machine")]
+    /// The command prefix refers to local programs.
+    #[error("--command-prefix refers to a program on this machine")]
     Prefix,
-    /// The words around the command name programs of this machine.
-    #[error("--special-command names a program on this machine")]
+    /// The command wrapper refers to local programs.
+    #[error("--special-command refers to a program on this machine")]
     SpecialCommand,
     /// A suite talks to other machines, which peers do not allow by default.
     #[error("the suite {0} needs the network")]
     Network(String),
     /// A suite is not part of the tree.
-    #[error("the suite {0} lies outside the tree")]
+    #[error("the suite {0} is outside the checkout")]
     Suite(String),
     /// An engine has no path: it would be searched for in PATH.
-    #[error("it is not known where the engine {0} is")]
+    #[error("the path of the engine {0} is unknown")]
     Engine(String),
-    /// A command names a file of this machine.
-    #[error("a command names {0}, which lies outside of the tree")]
+    /// A command refers to a local file outside the tree.
+    #[error("a command refers to {0}, which is outside the checkout")]
     Argument(String),
 }
 
-/// Time between SIGTERM and SIGKILL when a test times out (V8 10.6 command.py), if SIGTERM is sent at all.
+/// Time between SIGTERM and SIGKILL when a test times out (V8 10.6 command.py), if SIGTERM is sent
+/// at all.
 pub const TERM_GRACE: Duration = Duration::from_millis(100);
 
 /// Inputs for building the test case of one instance.
@@ -387,33 +409,34 @@ pub struct CaseContext<'a> {
     pub id: String,
     /// The flags of the instance's variant.
     pub variant_flags: Vec<String>,
-    /// The flags that status files give the test.
+    /// The flags that status files add to the test.
     pub status_flags: Vec<String>,
-    /// What lists expect of its subtests.
+    /// The expectations for the test's subtests, from expectation lists.
     pub subtest_rules: Vec<SubtestRule>,
-    /// The words that status files set for the instance.
+    /// The keywords that status files set for the instance.
     pub outcomes: Outcomes,
-    /// True if `outcomes` makes it a slow test.
+    /// Whether `outcomes` makes it a slow test.
     pub slow: bool,
-    /// True if this is the instance in strict mode.
+    /// Whether this is the instance in strict mode.
     pub strict: bool,
-    /// test262: true if this is the reverse half of a FAIL_PHASE_ONLY test.
+    /// test262: whether this is the extra run of a FAIL_PHASE_ONLY test, in which the phase check
+    /// is reversed.
     pub reverse: bool,
-    /// True if the test will run; false if it is only listed.
+    /// Whether the test will run, as opposed to being only listed.
     pub runs: bool,
-    /// Called by [`Self::expectation`].
+    /// Computes the instance's expectation from its flags; see [`Self::expectation`].
     pub expects: &'a dyn Fn(Option<TestFlags<'_>>) -> Expectation,
 }
 
 impl CaseContext<'_> {
-    /// Returns the expectation for the instance with these flags. With `None`, flags are not checked for
-    /// contradictions.
+    /// Returns the expectation for the instance with these flags. With `None`, flags are not
+    /// checked for contradictions.
     pub fn expectation(&self, flags: Option<TestFlags<'_>>) -> Expectation {
         (self.expects)(flags)
     }
 
-    /// Returns what is expected of the subtests. Removes FAIL from `expectation`, where it would excuse every new failure
-    /// among them.
+    /// Returns the expectation for the subtests. Removes FAIL from `expectation`, where it would
+    /// mask every new subtest failure.
     pub fn expect_subtests(&self, expectation: &mut Expectation) -> SubtestExpectation {
         if expectation.allows(Outcome::Fail) {
             let outcomes = &mut expectation.outcomes;
@@ -428,7 +451,7 @@ impl CaseContext<'_> {
         }
     }
 
-    /// Returns the factor for the time limit that follows from the test's being slow or not.
+    /// Returns the timeout multiplier for slow tests, or 1 if the test is not slow.
     pub fn slow_factor(&self) -> f64 {
         if self.slow {
             self.run.rules.slow_factor
@@ -437,13 +460,13 @@ impl CaseContext<'_> {
         }
     }
 
-    /// Returns the case of an ordinary test, whose other fields a kind can replace. `patience` is the test's own factor for
-    /// the time limit.
+    /// Returns the case for an ordinary test; a kind can then override its other fields.
+    /// `timeout_factor` is the test's timeout multiplier.
     pub fn into_case(
         self,
         program: Program,
         args: Vec<Arg>,
-        patience: f64,
+        timeout_factor: f64,
         judge: Judge,
         expectation: Expectation,
     ) -> TestCase {
@@ -458,7 +481,7 @@ impl CaseContext<'_> {
             relative_paths: false,
             env: BTreeMap::new(),
             unset_env: Vec::new(),
-            timeout: Duration::try_from_secs_f64(self.run.timeout() * patience)
+            timeout: Duration::try_from_secs_f64(self.run.timeout() * timeout_factor)
                 .unwrap_or(Duration::MAX),
             term_grace: Some(TERM_GRACE),
             recipe: None,
@@ -481,7 +504,8 @@ impl CaseContext<'_> {
     }
 }
 
-/// The flags of one test by their source, as written and in the order of its command line.
+/// A test's flags, grouped by where they come from. Each group is as written, in command-line
+/// order.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TestFlags<'a> {
     /// All flags.

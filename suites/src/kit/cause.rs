@@ -1,4 +1,5 @@
-//! Where something about a test comes from. Worked out only when a user asks, so files are read again for their lines.
+//! The origin of a test's property. Computed only on request, so files are reread to find line
+//! numbers.
 
 use std::fmt;
 use std::path::Path;
@@ -7,19 +8,19 @@ use flotilla_messages::System;
 use flotilla_os::ReadRoot;
 use serde::Serialize;
 
-/// The rule, option or file that something comes from. Formats as `the test, test/s/a.js:3`.
+/// The rule, option or file that a property comes from. Formats as `the test, test/s/a.js:3`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Cause {
-    /// What it is, in words.
+    /// A human-readable description.
     pub what: String,
     /// The cause's file, relative to the root if it is below it.
     pub file: Option<String>,
-    /// The cause's line in that file, from 1.
+    /// The 1-based line in that file.
     pub line: Option<usize>,
 }
 
 impl Cause {
-    /// A cause that is in no file.
+    /// Creates a cause with no source location.
     pub(crate) fn new(what: impl Into<String>) -> Self {
         Self {
             what: what.into(),
@@ -28,7 +29,7 @@ impl Cause {
         }
     }
 
-    /// Places the cause on this line of a file.
+    /// Sets the cause's location to this line of a file.
     pub(crate) fn at(self, file: &Path, line: usize) -> Self {
         Self {
             file: Some(System::HOST.with_slashes(&file.to_string_lossy()).into()),
@@ -37,8 +38,9 @@ impl Cause {
         }
     }
 
-    /// Places the cause on the first line of a file that has `marker` and `word` and is no comment of Python or TOML. Unchanged
-    /// if there is none: the word is then built in, or computed.
+    /// Sets the cause's location to the first line of a file that contains `marker` and `word` and
+    /// is not a Python or TOML comment. If there is no such line, the word is built in or computed,
+    /// and the cause is unchanged.
     pub(crate) fn found_in(self, root: &ReadRoot, file: &Path, marker: &str, word: &str) -> Self {
         let text = root.read(file).unwrap_or_default();
         match line_of(&String::from_utf8_lossy(&text), marker, word) {
@@ -65,8 +67,9 @@ fn line_of(text: &str, marker: &str, word: &str) -> Option<usize> {
         };
         line.match_indices(word).any(|(at, _)| is_whole(at))
     };
-    // A marker may itself be in a comment, as a directive is.
-    let counts = |line: &str| {
+    // Ignore comment lines only if there is no marker, because a marker such as `Flags:` is itself
+    // in a comment.
+    let is_candidate = |line: &str| {
         if marker.is_empty() {
             !line.trim_start().starts_with('#')
         } else {
@@ -74,7 +77,7 @@ fn line_of(text: &str, marker: &str, word: &str) -> Option<usize> {
         }
     };
     text.lines()
-        .position(|line| counts(line) && has_word(line))
+        .position(|line| is_candidate(line) && has_word(line))
         .map(|index| index + 1)
 }
 

@@ -11,28 +11,29 @@ use flotilla_messages::{Exit, ExitCode, ListOutput, with_bytes_shown};
 use crate::syntax::filter::FilterError;
 use crate::syntax::python::Diagnostic;
 
-/// The formats of files for `--expectations` and `--skip-list`.
+/// The supported file formats for `--expectations` and `--skip-list`.
 const KNOWN_FORMATS: &str = "known formats: a plain list of tests, [[expect]] tables in TOML, V8's status files, QuickJS's \
     test262.conf and test262_errors.txt, JavaScriptCore's config.yaml and expectations.yaml, Boa's test262_config.toml, \
     Hermes' skiplist.json, Deno's config.jsonc\n    \
-    help: for any other list, such as one for WPT, leave it out and create a new one with --write-expectations";
+    help: for any other list, such as one for WPT, omit it and create a new one with --write-expectations";
 
-/// The reason why a tree cannot be opened as requested. The messages read well after "cannot read the tests: ".
+/// Why a tree cannot be opened as requested. The messages are worded to follow "cannot read the
+/// tests: ".
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Two suites have the same name.
     #[error(
-        "{option} names a suite called {name}, and so does {other}\nhelp: rename one of them, or remove the option"
+        "{option} defines a suite called {name}, and so does {other}\nhelp: rename one of them, or remove the option"
     )]
     SameName {
         /// The name.
         name: String,
-        /// The option that names one of them.
+        /// The option that defines one of the suites.
         option: &'static str,
-        /// The file or directory of the other one.
+        /// The file or directory that defines the other suite.
         other: String,
     },
-    /// The directory of suites does not exist.
+    /// The test root does not exist.
     #[error("there is no directory of test suites at {}", .0.display())]
     NoTestRoot(PathBuf),
     /// No suite has this name.
@@ -40,13 +41,13 @@ pub enum OpenError {
     UnknownSuite {
         /// The name as typed.
         name: String,
-        /// The suite or group that may have been meant.
+        /// The most similar suite or group name.
         nearest: Option<String>,
         /// The suites of the tree.
         known: Vec<String>,
     },
     /// The directory exists, but it is not a known suite.
-    #[error("unsupported suite '{name}': add a suite.toml to its directory that says how to run its tests\n    suites here: {}", .known.join(" "))]
+    #[error("unsupported suite '{name}': add a suite.toml to its directory to describe how to run its tests\n    suites here: {}", .known.join(" "))]
     UnsupportedSuite {
         /// The name as typed.
         name: String,
@@ -56,12 +57,12 @@ pub enum OpenError {
     /// No suite was selected, or the tree has no suites.
     #[error("no suite selected{}\n    suites here: {}", lines(.why), .known.join(" "))]
     NoSuites {
-        /// The suites that were left out, each with the reason.
+        /// The suites that were skipped, each with the reason.
         why: Vec<String>,
         /// The suites of the tree.
         known: Vec<String>,
     },
-    /// A pattern of TESTS matches no test of any suite.
+    /// A TESTS pattern matches no test in any suite.
     #[error("no test matches '{pattern}'\n    suites here: {}", .known.join(" "))]
     NoMatch {
         /// The pattern as typed.
@@ -69,15 +70,15 @@ pub enum OpenError {
         /// The suites of the tree.
         known: Vec<String>,
     },
-    /// The expression of a `--filter` cannot be used.
+    /// A `--filter` expression is invalid.
     #[error("cannot use --filter: {0}")]
     Filter(#[from] FilterError),
-    /// `--exclude` and `--filter` leave none of the selected tests.
+    /// `--exclude` and `--filter` remove all selected tests.
     #[error("no tests left: {why}{}", lines(.hints))]
     NothingLeft {
-        /// What left out the last tests.
+        /// What removed the last remaining tests.
         why: String,
-        /// What may help.
+        /// Suggestions for the user.
         hints: Vec<String>,
     },
     /// None of the requested tests failed or was flaky the last time.
@@ -86,19 +87,19 @@ pub enum OpenError {
     /// No variant or alias has this name.
     #[error(
         "unknown variant '{name}'{}\n    variants: {}\n    aliases: {}{}",
-        hint(.nearest.as_deref()), .variants.join(" "), .aliases.join(" "), lines(.doubts)
+        hint(.nearest.as_deref()), .variants.join(" "), .aliases.join(" "), lines(.warnings)
     )]
     UnknownVariant {
         /// The name as typed.
         name: String,
-        /// The variant or alias that may have been meant.
+        /// The most similar variant or alias name.
         nearest: Option<String>,
         /// The variants of the tree.
         variants: Vec<String>,
         /// The aliases of the tree.
         aliases: Vec<String>,
-        /// Why the tree may have further ones.
-        doubts: Box<[String]>,
+        /// Reasons why the list of variants may be incomplete.
+        warnings: Box<[String]>,
     },
     /// An option's value is invalid, or invalid in this tree.
     #[error("invalid value '{value}' for {option}: {reason}")]
@@ -110,7 +111,7 @@ pub enum OpenError {
         /// Why the value is invalid.
         reason: String,
     },
-    /// A file that an option names cannot be read.
+    /// A file passed to an option cannot be read.
     #[error("{option}: cannot read {}: {source}", .path.display())]
     OptionFile {
         /// The option, such as `--expectations`.
@@ -120,14 +121,14 @@ pub enum OpenError {
         /// The system's error.
         source: io::Error,
     },
-    /// The build differs from what an option states.
+    /// The build does not match an option.
     #[error("{option}={value} does not match the build: {reason}")]
     BuildMismatch {
         /// The option: `--arch` or `--mode`.
         option: &'static str,
         /// The option's value.
         value: String,
-        /// What the build is, with the file that states it.
+        /// The build's actual value, and the file that specifies it.
         reason: String,
     },
     /// Listing a program's tests failed.
@@ -171,8 +172,8 @@ pub enum OpenError {
         /// The expected shape.
         expected: &'static str,
     },
-    /// The tables of a tree after V8 13.8 do not say which variants or suites are to run.
-    #[error("cannot tell which tests to run from the tree's tables{}", lines(.0))]
+    /// The tables of a tree newer than V8 13.8 do not specify which variants or suites to run.
+    #[error("cannot tell which tests to run from the checkout's tables{}", lines(.0))]
     NoTables(Vec<String>),
     /// The build's configuration is invalid.
     #[error("the build configuration {}: {source}", .file.display())]
@@ -182,14 +183,14 @@ pub enum OpenError {
         /// The problem, with the key.
         source: BuildConfigError,
     },
-    /// A build exists, but it has none of the programs that the tests need.
+    /// A build exists, but contains none of the programs that the tests need.
     #[error("none of the programs that the tests need has been built{}", lines(.missing))]
     NothingBuilt {
         /// The missing programs, one line each.
         missing: Vec<String>,
     },
     /// The GoogleTest binary at this path is not built.
-    #[error("the GoogleTest binary {} does not exist; build it first", .0.display())]
+    #[error("the GoogleTest binary {} does not exist\nhelp: build it first", .0.display())]
     NoBinary(PathBuf),
     /// The directory given for the build contains no build.
     #[error("there is no v8_build_config.json in {} or its subdirectory build{}", .dir.display(), builds(.found))]
@@ -205,7 +206,8 @@ pub enum OpenError {
         /// The directories of the builds, relative to the root.
         found: Vec<String>,
     },
-    /// No build has the requested architecture and mode, or several builds exist and none was chosen.
+    /// No build has the requested architecture and mode, or several builds exist and none was
+    /// chosen.
     #[error("{reason} in {}{}", .outdir.display(), builds(.found))]
     NoBuildOf {
         /// The problem.
@@ -215,32 +217,32 @@ pub enum OpenError {
         /// The builds that exist, such as `x64.release`.
         found: Vec<String>,
     },
-    /// A checkout of Node.js has no binary.
-    #[error("there is no node binary: looked for {}\n    build it with make, or name one with --shell", .tried.join(", "))]
+    /// A Node.js checkout has no `node` binary.
+    #[error("there is no node binary: looked for {}\n    build it with make, or specify one with --shell", .tried.join(", "))]
     NoNode {
         /// The paths that were tried, relative to the root.
         tried: Vec<String>,
     },
-    /// All selected suites are refused.
+    /// All selected suites were rejected.
     #[error("{}", .0.join("\n    "))]
     Refused(Vec<String>),
-    /// A checkout of test262 lacks its harness.
+    /// A test262 checkout is missing its harness.
     #[error("{} looks like test262, but has no harness/assert.js: tests cannot run without the harness", .0.display())]
     NoHarness(PathBuf),
-    /// The directory that should be a checkout of the Web Platform Tests is not.
-    #[error("there is no checkout of WPT in {dir}, which lacks resources/testharness.js; to fetch one: git clone --depth 1 https://github.com/web-platform-tests/wpt {dir}", dir = .0.display())]
+    /// The directory is not a checkout of the Web Platform Tests.
+    #[error("there is no checkout of WPT in {dir}, which lacks resources/testharness.js\nhelp: fetch it with:\n  git clone --depth 1 https://github.com/web-platform-tests/wpt {dir}", dir = .0.display())]
     NoWpt(PathBuf),
-    /// The directory that should be a checkout of test262 is not.
-    #[error("there is no checkout of test262 in {}{}; to fetch it: {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" })]
+    /// The directory is not a test262 checkout.
+    #[error("there is no checkout of test262 in {}{}\nhelp: fetch it with:\n  {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" })]
     NoCheckout {
         /// The directory, relative to the root.
         dir: PathBuf,
-        /// Whether `.gitmodules` has it.
+        /// Whether the directory is listed in `.gitmodules`.
         is_submodule: bool,
-        /// The command that fetches it, for a shell in the root.
+        /// The shell command that fetches the checkout, to be run in the root.
         command: String,
     },
-    /// A file of expectations or skips may be of a format that is not known.
+    /// An expectations file or skip list may be in an unsupported format.
     #[error("{0}\n    {KNOWN_FORMATS}")]
     Format(#[source] Diagnostic),
     /// The host that describes the engine's shell cannot be determined or used.
@@ -251,7 +253,8 @@ pub enum OpenError {
     Read(#[from] ReadError),
 }
 
-/// What may have been meant by the name of an unknown suite: another suite, or tests with that name.
+/// Returns a suggestion for an unknown suite name: a similar suite, or a pattern for tests with
+/// that name.
 fn suite_hint(name: &str, nearest: Option<&str>) -> String {
     match nearest {
         None if !name.contains(['/', '*', '.']) => {
@@ -288,8 +291,8 @@ impl OpenError {
         }
     }
 
-    /// Returns the exit code of a run that ends with this error. It is 2 if the request should be different. It is 5 if
-    /// the tree needs to be fixed or lacks what was requested of it (as in V8's runner).
+    /// Returns the exit code for this error: 2 if the request is at fault, or 5 if the tree needs
+    /// to be fixed or lacks what was requested (as in V8's runner).
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::UnknownSuite { .. }
@@ -335,10 +338,11 @@ impl OpenError {
     }
 }
 
-/// A shell that the selected suites need cannot run. The messages read well after "cannot run the tests: ".
+/// A shell that the selected suites need cannot run. The messages are worded to follow "cannot run
+/// the tests: ".
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// The tree has its own runner, but no build.
+    /// The tree has an upstream runner, but no build.
     #[error(
         "there is no build in {}: looked for v8_build_config.json there, in its directory build, and in out/*/ and \
          out.gn/*/\n    choose a build with --outdir, or run the tests on another engine\n    with --shell (--shell builtin: the \
@@ -372,7 +376,7 @@ pub struct ReadError {
 }
 
 impl ReadError {
-    /// Returns a function that adds `path` to an error of the system.
+    /// Returns a function that attaches `path` to an I/O error.
     pub(crate) fn at(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
         move |source| Self {
             path: path.into(),
@@ -381,72 +385,74 @@ impl ReadError {
     }
 }
 
-/// The reason why a program's tests could not be listed. The messages read well after "cannot list the tests of PATH:
-/// ".
+/// Why a program's tests could not be listed. The messages are worded to follow "cannot list the
+/// tests of PATH: ".
 #[derive(Debug, thiserror::Error)]
 pub enum ListError {
-    /// The program does not start.
+    /// The program could not be spawned.
     #[error("{0}")]
     Start(#[source] StartError),
     /// The program failed.
-    #[error("it ended with {exit}{printed}")]
+    #[error("it {}{printed}", .exit.verb_phrase())]
     Failed {
-        /// How it ended.
+        /// The program's exit status.
         exit: Exit,
-        /// The program's output, on lines of its own.
+        /// The program's output, on separate lines.
         printed: String,
     },
-    /// The program did not end in time.
+    /// The program timed out.
     #[error("it did not finish {limit}{printed}")]
-    Late {
-        /// The time limit, with its option: `within 60 s (list-timeout in runner.toml)`.
+    TimedOut {
+        /// A description of the timeout and its option: `within 60 s (list-timeout in
+        /// runner.toml)`.
         limit: String,
-        /// The program's output, on lines of its own.
+        /// The program's output, on separate lines.
         printed: String,
     },
-    /// The program printed more than any list of tests takes.
+    /// The program printed more than any plausible list of tests.
     #[error("it printed more than {mebibytes} MiB{printed}")]
     TooLong {
         /// The limit.
         mebibytes: usize,
-        /// The beginning of the program's output, on lines of its own.
+        /// The beginning of the program's output, on separate lines.
         printed: String,
     },
     /// A name contains bytes that are not UTF-8.
     #[error("the name {0} is not UTF-8")]
     NotText(String),
-    /// A record of a test is invalid.
+    /// A test record is invalid.
     #[error("line {line} of its output: {}", untrusted_text(message, LONG))]
     Record {
-        /// The line, from 1.
+        /// The 1-based line number.
         line: usize,
         /// What is wrong with it.
         message: String,
     },
-    /// The program named no test.
+    /// The program listed no tests.
     #[error("it lists no tests{0}")]
     Nothing(String),
-    /// A script ended without its answer.
-    #[error("it ended without an answer")]
+    /// A script exited without printing its result.
+    #[error("it exited without printing a result")]
     Silent,
-    /// A script's answer is not as expected.
-    #[error("its answer cannot be read: {0}")]
+    /// A script's result cannot be parsed.
+    #[error("its output cannot be parsed: {0}")]
     Json(#[source] serde_json::Error),
-    /// The number of tests that the program named differs from the number that it reports.
+    /// The number of tests that the program listed differs from the total that it reported.
     #[error("it lists {named} tests, but reports a total of {stated}")]
     Miscounted {
-        /// The number of tests that it named.
+        /// The number of tests listed.
         named: usize,
-        /// The number of tests that it reports; "none" if it reports no number.
+        /// The reported total, or "none" if there was none.
         stated: String,
     },
 }
 
 impl ListError {
-    /// Returns the error of a command that printed too much, was late or failed; `None` if it succeeded.
+    /// Returns the error for a command that printed too much, timed out or failed, or `None` if it
+    /// succeeded.
     ///
-    /// `max_output` is its limit in bytes, and `limit` its time limit in words. `printed` formats the part of the output
-    /// that the error shows.
+    /// `max_output` is the output limit in bytes, and `limit` describes the timeout. `printed`
+    /// formats the part of the output that the error shows.
     pub(crate) fn from_output(
         output: &ListOutput,
         max_output: usize,
@@ -459,7 +465,7 @@ impl ListError {
                 printed: printed(output),
             })
         } else if output.timed_out {
-            Some(Self::Late {
+            Some(Self::TimedOut {
                 limit: limit.to_owned(),
                 printed: printed(output),
             })
@@ -474,23 +480,23 @@ impl ListError {
     }
 }
 
-/// The reason why no host is available. The messages read well after "cannot run test262: ".
+/// Why no host is available. The messages are worded to follow "cannot run test262: ".
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
-    /// The host of this name cannot run tests warm.
+    /// The host with this name cannot run tests warm.
     #[error(
-        "cannot use --warm: the host {0} has no section [warm]; bun, d8, deno, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none; --host chooses another"
+        "cannot use --warm: the host {0} has no [warm] section\nhelp: choose another with --host; bun, d8, deno, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none"
     )]
     Cold(String),
-    /// No host can be made for the shell.
+    /// Probing the shell did not produce a host.
     #[error("cannot run test262 on {shell}: {source}")]
     Probe {
         /// The shell, relative to the root.
         shell: String,
-        /// What the probe has found.
+        /// Why the probe failed.
         source: ProbeError,
     },
-    /// Neither a kind of host nor a file has this name.
+    /// The name is neither a known host kind nor a file.
     #[error("unknown host '{name}'\n    hosts: {kinds}, or a host file")]
     Unknown {
         /// The known kinds of hosts, separated by spaces.
@@ -516,52 +522,50 @@ pub enum HostError {
     },
 }
 
-/// Why the scripts of a probe show no way to run tests on a shell. The messages read well after "cannot run test262 on
-/// SHELL: ".
+/// Why probing found no way to run tests on a shell. The messages are worded to follow "cannot run
+/// test262 on SHELL: ".
 #[derive(Debug, thiserror::Error)]
 pub enum ProbeError {
-    /// The shell crashes or hangs, as the first text says, on the script of a check.
+    /// The shell crashes or hangs on a check's script. Contains the verb and the script.
     #[error("it {0} on this script: {1}")]
     Breaks(&'static str, &'static str),
     /// The built-in shell is not probed.
-    #[error("it is no program; name one, as in --shell ./myjs")]
+    #[error("it is not an external program; specify one, as in --shell ./myjs")]
     Builtin,
     /// The scripts cannot be written.
     #[error("cannot write the scripts that probe it: {0}")]
     Files(#[from] io::Error),
-    /// The shell does not start.
+    /// The shell could not be spawned.
     #[error(transparent)]
     Start(#[from] ListError),
-    /// The shell has not ended after this many seconds.
-    #[error("it hangs: a script that only prints some lines did not end within {0} s")]
+    /// The shell did not exit within this many seconds.
+    #[error("it hangs: a script that only prints some lines did not finish within {0} s")]
     Hangs(u64),
-    /// The shell has failed on a script without errors. The text is its output, on lines of its own.
+    /// The shell failed on a valid script. The string is its output, on separate lines.
     #[error(
-        "it ended with {0} on a script that only prints some lines, with print() or else console.log(){1}\n    \
-         if it needs other arguments before the file, pass them with --extra-flags"
+        "it {} on a script that only prints some lines, with print() or else console.log(){}\n    \
+         if it needs other arguments before the file, pass them with --extra-flags", .0.verb_phrase(), .1
     )]
     Fails(Exit, String),
-    /// The shell has ended well without running the script.
+    /// The shell exited successfully without running the script.
     #[error(
-        "it ended with exit code 0, but the lines of the script are not on its standard output{0}\n    \
+        "it exited with code 0, but the lines of the script are not on its standard output{0}\n    \
          it must run the file that it gets as its argument,\n    \
          and not read its program from standard input"
     )]
     Silent(String),
     /// The shell aborts after an uncaught exception.
     #[error(
-        "it aborts after an uncaught exception; if it is meant to, 'runner host init' writes a host file that says so"
+        "it aborts after an uncaught exception; if that is intended, 'runner host init' writes a host file that allows it"
     )]
     Aborts,
-    /// The shell ends well whatever happens.
-    #[error(
-        "it exits with 0 after {0}, so that every test would pass; it must exit with another code"
-    )]
+    /// The shell always exits successfully.
+    #[error("it exits with 0 after {0}, so every test would pass; it must exit with another code")]
     AlwaysSucceeds(&'static str),
 }
 
 impl OpenError {
-    /// Whether a probe has found that a program does not run JavaScript at all.
+    /// Whether a probe found that the program does not run JavaScript at all.
     pub fn is_no_engine(&self) -> bool {
         use ProbeError::{Fails, Hangs, Silent, Start};
         matches!(
@@ -574,22 +578,22 @@ impl OpenError {
     }
 }
 
-/// The reason why the tree's own runner cannot say what it would run.
+/// Why the upstream runner cannot be queried for the tests that it would run.
 #[derive(Debug, thiserror::Error)]
-pub enum OwnRunnerError {
-    /// The tree is neither V8's nor Node's, or lacks its runner.
+pub enum UpstreamRunnerError {
+    /// The tree is neither a V8 nor a Node checkout, or its runner is missing.
     #[error(
-        "there is nothing to compare with: the tree has neither V8's tools/run-tests.py nor Node's tools/test.py"
+        "there is nothing to compare with: the checkout has neither V8's tools/run-tests.py nor Node's tools/test.py"
     )]
     Missing,
     /// The tree is too old.
-    #[error("cannot ask tools/run-tests.py: before V8 9.8 it needs Python 2")]
+    #[error("cannot query tools/run-tests.py: before V8 9.8 it needs Python 2")]
     Python2,
     /// The runner needs a build.
-    #[error("cannot ask {0}: it needs a build; choose one with --outdir")]
+    #[error("cannot query {0}: it needs a build\nhelp: choose one with --outdir")]
     NoBuild(&'static str),
-    /// The runner has failed.
-    #[error("cannot ask {runner} with python3: {source}")]
+    /// The runner failed.
+    #[error("cannot query {runner} with python3: {source}")]
     Failed {
         /// The runner, relative to the root.
         runner: &'static str,
@@ -607,10 +611,10 @@ pub enum BuildConfigError {
     /// A key is missing.
     #[error("lacks the key '{0}'")]
     Lacks(String),
-    /// A key has a value of another type than the one that is named second.
+    /// A key's value has the wrong type. Contains the key and the expected type.
     #[error("the key '{0}' should be {1}")]
     Type(String, &'static str),
-    /// A key has the name of a constant.
+    /// A key has the same name as a status file constant.
     #[error("the key '{0}' is a constant of status files as well")]
     Constant(String),
 }

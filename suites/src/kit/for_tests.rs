@@ -1,4 +1,4 @@
-//! Helpers for the unit tests of several wings.
+//! Helpers shared by the unit tests of several modules.
 
 use std::fs;
 

@@ -24,13 +24,13 @@ pub fn host_arch() -> &'static str {
     }
 }
 
-/// Copies texts into a list of strings.
+/// Converts string slices to owned strings.
 pub fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|text| (*text).into()).collect()
 }
 
-/// Calls `each` with every item and its index, on up to `threads` threads, of which this is one. Returns the results in
-/// the order of the items.
+/// Calls `each` with every item and its index, on up to `threads` threads including the current
+/// one. Returns the results in the order of the items.
 pub fn map_in_parallel<I: Sync, T: Send>(
     items: &[I],
     threads: usize,
@@ -43,7 +43,7 @@ pub fn map_in_parallel<I: Sync, T: Send>(
     };
     let work = || std::iter::from_fn(take).collect::<Vec<_>>();
     let mut all = std::thread::scope(|scope| {
-        // This thread does the work of those that cannot be started.
+        // If a thread cannot be spawned, the remaining threads do its share of the work.
         let spawn = |_| {
             std::thread::Builder::new()
                 .spawn_scoped(scope, work)
@@ -53,7 +53,7 @@ pub fn map_in_parallel<I: Sync, T: Send>(
         let others: Vec<_> = (1..threads.min(items.len())).filter_map(spawn).collect();
         let mut all = work();
         for other in others {
-            // Going on would lose its results.
+            // Propagate the panic, because continuing would lose that thread's results.
             all.extend(
                 other
                     .join()
@@ -66,8 +66,8 @@ pub fn map_in_parallel<I: Sync, T: Send>(
     all.into_iter().map(|(_, result)| result).collect()
 }
 
-/// Returns the path of a program in PATH, or its bare name if it is not found or its path is not UTF-8. A bare name is
-/// looked up again when the program starts.
+/// Returns the path of a program in PATH, or its bare name if it is not found or its path is not
+/// UTF-8. A bare name is looked up again when the program starts.
 pub fn on_path(program: &str) -> String {
     let found = which::which(program)
         .ok()
@@ -83,12 +83,13 @@ pub fn owned_pairs<C: FromIterator<(String, String)>>(pairs: &[(&str, &str)]) ->
         .collect()
 }
 
-/// Returns an argument that is passed as it is.
+/// Returns an argument that is passed verbatim.
 pub fn text_arg(text: &str) -> Arg {
     Arg::Text(text.into())
 }
 
-/// Returns the first occurrence of each item, in order. It takes quadratic time, so it is for short lists.
+/// Returns the first occurrence of each item, in order. Takes quadratic time, so use it only for
+/// short lists.
 pub fn unique<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut found = Vec::new();
     for item in items {

@@ -1,4 +1,4 @@
-//! The options that users pass to choose suites and tests, and those that only one kind of suite has.
+//! The command-line options that select suites and tests, and those specific to one kind of suite.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -10,7 +10,8 @@ use flotilla_options::{Values, heading, option_group};
 use serde::{Deserialize, Serialize};
 
 option_group! {
-    /// The suites of a tree, and what is expected of them. Paths are absolute, or relative to the root.
+    /// The suites of a tree, and what is expected of them. Paths are absolute, or relative to the
+    /// root.
     #[command(next_help_heading = heading::TREE)]
     pub struct SuiteOptions {
         /// Directory that contains the suites [default: test or tests in the root].
@@ -18,26 +19,27 @@ option_group! {
         #[serde(with = "OnePath")]
         pub test_root: Option<PathBuf> [path],
 
-        /// Checkout of test262 to run as the suite test262. A project's runner.toml may only name a checkout inside the
-        /// project. One in your own runner.toml is used for projects that have no other suites.
+        /// Checkout of test262 to run as the suite test262. A project's runner.toml may only
+        /// specify a checkout inside the project. A checkout in your user runner.toml is used for
+        /// projects that have no other suites.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub test262: Option<PathBuf> [below_root path],
 
-        /// Checkout of the Web Platform Tests, or a part of one, to run as the suite wpt. A project's runner.toml may only
-        /// name a checkout inside the project.
+        /// Checkout of the Web Platform Tests, or a part of one, to run as the suite wpt. A
+        /// project's runner.toml may only specify a checkout inside the project.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub wpt: Option<PathBuf> [below_root path],
 
-        /// GoogleTest binary whose tests are a suite, named after the file. Can be repeated.
+        /// GoogleTest binary to run as a suite, named after the file. Can be repeated.
         #[arg(long, value_name = "PATH")]
         #[serde(with = "PathList")]
         pub gtest: Vec<PathBuf> [append path],
 
-        /// For test262 and Node.js: how to run tests on the engine. This is the name of a known kind of engine (see
-        /// runner host list), or a host file that describes one. It does not name a machine [default: by the engine's
-        /// name, else by trying it out].
+        /// For test262 and Node.js: how to run tests on the engine. Either a known kind of engine
+        /// (see runner host list) or a host file that describes one; not a machine name [default:
+        /// detected from the engine's name, else by probing it].
         #[arg(long, value_name = "KIND|FILE")]
         pub host: Option<String> [name_or_path],
 
@@ -46,14 +48,14 @@ option_group! {
         #[serde(with = "OnePath")]
         pub shell_dir: Option<PathBuf> [path],
 
-        /// Override the tree's expectations with those in this file: a status file, TOML or a plain list. Can be
-        /// repeated.
+        /// Override the checkout's expectations with those in this file: a status file, TOML or a
+        /// plain list. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         #[serde(with = "PathList")]
         pub expectations: Vec<PathBuf> [append path],
 
-        /// Skip the paths and features in this file: a plain list, or the list of QuickJS, JavaScriptCore, Boa or Hermes. Can
-        /// be repeated.
+        /// Skip the paths and features in this file: a plain list, or a QuickJS, JavaScriptCore,
+        /// Boa or Hermes skip list. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         #[serde(with = "PathList")]
         pub skip_list: Vec<PathBuf> [append path],
@@ -61,16 +63,16 @@ option_group! {
 }
 
 option_group! {
-    /// The options that decide in which variants a named test runs, if at all.
+    /// The options that determine whether a selected test runs, and in which variants.
     #[command(next_help_heading = heading::SELECTION)]
     pub struct SelectOptions {
-        /// Variants to run, separated by commas. A variant is a set of flags for the engine, such as stress; dev and
-        /// exhaustive stand for several variants [default: dev].
+        /// Variants to run, separated by commas. A variant is a set of flags for the engine, such
+        /// as stress; dev and exhaustive expand to several variants [default: dev].
         #[arg(long, value_name = "LIST")]
         pub variants: Option<String> [clears "no-variants" "exhaustive-variants", selects],
 
-        /// Further variants: each name with its flags for the engine. --variants selects them for test262, WPT and the suites
-        /// with variants = true.
+        /// Additional variants, mapping each name to its engine flags. --variants selects them for
+        /// test262, WPT and suites with variants = true.
         #[arg(skip)]
         pub variant_flags: BTreeMap<String, Vec<String>> [key_only],
 
@@ -86,27 +88,27 @@ option_group! {
         #[arg(long)]
         pub run_skipped: bool [selects],
 
-        /// What to do if a group such as 'default' has suites whose programs are not built. These suites are skipped in
-        /// any case [default: fail].
+        /// What to do if a group such as 'default' has suites whose programs are not built. These
+        /// suites are skipped in any case [default: fail].
         #[arg(long, value_name = "fail|skip")]
         pub missing: Option<OnMissing>,
     }
 }
 
 impl SelectOptions {
-    /// Returns what happens with tests marked SLOW.
+    /// Returns the filter for tests marked SLOW.
     pub(crate) fn slow(&self) -> Filter {
         self.slow_tests.unwrap_or_default()
     }
 
-    /// Returns what happens with tests that may pass or fail.
+    /// Returns the filter for tests that may pass or fail.
     pub(crate) fn pass_fail(&self) -> Filter {
         self.pass_fail_tests.unwrap_or_default()
     }
 }
 
 option_group! {
-    /// The options of a checkout of V8.
+    /// Options for a V8 checkout.
     #[command(next_help_heading = heading::V8)]
     pub struct V8Options {
         /// Run tests without their suite's harness files where possible.
@@ -129,7 +131,8 @@ option_group! {
         #[arg(long, value_name = "NAME", default_value = "standard_runner")]
         pub framework: Framework [typed_only history],
 
-        /// Make a build of V8 with sanitizer coverage write its data to this directory, which must exist.
+        /// Make a V8 build with sanitizer coverage write its data to this directory, which must
+        /// exist.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub sancov_dir: Option<PathBuf> [typed_only path],
@@ -138,29 +141,32 @@ option_group! {
         #[arg(long)]
         pub novfp3: bool [typed_only],
 
-        /// Also run the tests that status files skip on simulators of other processors, because they are slow there.
+        /// Also run the tests that status files skip on simulators of other processors, because
+        /// they are slow there.
         #[arg(long)]
         pub dont_skip_slow_simulator_tests: bool [typed_only],
 
-        /// How the build was made.
+        /// How the build was configured.
         #[command(flatten)] #[serde(flatten)]
         pub build: BuildFlags [group],
     }
 }
 
 impl V8Options {
-    /// The keys of the options that only V8's own suites use. The others are part of the build, which all suites share.
+    /// The keys of the options that only V8's suites use. The others describe the build, which all
+    /// suites share.
     pub const FOR_OWN_SUITES: [&str; 2] = ["no-harness", "isolates"];
 
-    /// Returns the options of a build that was made with these [flags](BuildFlags::names). Other names are ignored.
-    pub fn made_with(names: &[&str]) -> Self {
+    /// Returns the options for a build with these [flags](BuildFlags::names). Unknown names are
+    /// ignored.
+    pub fn with_build_flags(names: &[&str]) -> Self {
         let flags = names.iter().map(|name| (name.replace('_', "-"), true));
         serde_json::from_value(flags.collect()).unwrap_or_default()
     }
 }
 
 option_group! {
-    /// How a build of V8 was made, if it has no configuration that says so.
+    /// How a V8 build was configured, for builds without a configuration file.
     #[command(next_help_heading = heading::V8_BUILD)]
     pub struct BuildFlags {
         /// The build has AddressSanitizer.
@@ -199,15 +205,15 @@ option_group! {
         #[arg(long)]
         pub predictable: bool [typed_only],
 
-        /// The build measures coverage with gcov. This only selects rules in status files; it does not turn coverage
-        /// on.
+        /// The build measures coverage with gcov. This only selects rules in status files; it does
+        /// not turn coverage on.
         #[arg(long)]
         pub gcov_coverage: bool [typed_only],
     }
 }
 
 impl BuildFlags {
-    /// Returns those that are set, by their names in status files: `asan`, `no_i18n`.
+    /// Returns the flags that are set, by their names in status files: `asan`, `no_i18n`.
     pub fn names(&self) -> Vec<&'static str> {
         let Values(set) = Values::of(self);
         set.iter().map(|(option, _)| option.field).collect()
@@ -215,11 +221,11 @@ impl BuildFlags {
 }
 
 option_group! {
-    /// The options of a checkout of Node.js.
+    /// Options for a Node.js checkout.
     #[command(next_help_heading = heading::NODE)]
     pub struct NodeOptions {
-        /// Run the tests that must otherwise run one at a time in parallel, each with a private network. A test that
-        /// fails there runs again alone.
+        /// Run serial tests in parallel, each with a private network. A test that fails this way is
+        /// rerun alone.
         #[arg(long)]
         pub isolate_network: bool,
 
@@ -227,12 +233,12 @@ option_group! {
         #[arg(long, value_name = "MODE")]
         pub flaky_tests: Option<FlakyTests> [selects],
 
-        /// Also treat tests as marked FLAKY if 'runner history' shows them as flaky. Without --flaky-tests, the mode is
-        /// keep_retrying.
+        /// Also treat tests as marked FLAKY if 'runner history' shows them as flaky. Without
+        /// --flaky-tests, the mode is keep_retrying.
         #[arg(long)]
         pub flaky_from_history: bool,
 
-        /// Skip tests whose file's absolute path contains one of these texts, separated by commas.
+        /// Skip tests whose absolute path contains one of these strings, separated by commas.
         #[arg(long, value_name = "LIST")]
         pub skip_tests: Option<String> [typed_only selects],
 
@@ -240,7 +246,7 @@ option_group! {
         #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
         pub node_args: Vec<String> [append],
 
-        /// Words before and after each test's command, URL-encoded.
+        /// Arguments to add before and after each test's command, URL-encoded.
         #[arg(long, value_name = "PREFIX@SUFFIX")]
         pub special_command: Option<String> [history],
 
@@ -252,25 +258,25 @@ option_group! {
         #[arg(long)]
         pub expect_fail: bool [history],
 
-        /// Make V8 optimize all functions, and fail tests in which it gives up on one.
+        /// Make V8 optimize all functions, and fail tests in which a function is deoptimized.
         #[arg(long)]
         pub check_deopts: bool [history],
 
-        /// Send SIGABRT to a test that exceeds its time limit, so that it leaves a core file.
+        /// Send SIGABRT to a test that times out, so that it leaves a core file.
         #[arg(long)]
         pub abort_on_timeout: bool,
 
-        /// Value of $type in status files [default: fips or simple, as the binary says].
+        /// Value of $type in status files [default: fips or simple, detected from the binary].
         #[arg(long, value_name = "TYPE", visible_alias = "type")]
         pub build_type: Option<String>,
     }
 }
 
 impl NodeOptions {
-    /// The keys of the options that apply to all suites of the checkout, and not only to Node's own.
+    /// The keys of the options that apply to all suites in the checkout, not only to Node's.
     pub const FOR_ALL_SUITES: [&str; 3] = ["isolate-network", "flaky-tests", "build-type"];
 
-    /// Returns what the mark FLAKY does.
+    /// Returns how tests marked FLAKY are handled.
     pub(crate) fn on_flaky(&self) -> FlakyTests {
         match self.flaky_tests {
             Some(mode) => mode,
@@ -280,7 +286,7 @@ impl NodeOptions {
         }
     }
 
-    /// Returns the texts of `--skip-tests`.
+    /// Returns the substrings given with `--skip-tests`.
     pub(crate) fn skipped_texts(&self) -> Vec<&str> {
         let parts = self.skip_tests.iter().flat_map(|list| list.split(','));
         parts.filter(|part| !part.is_empty()).collect()
@@ -288,33 +294,35 @@ impl NodeOptions {
 }
 
 option_group! {
-    /// The options of test262.
+    /// Options for test262.
     #[command(next_help_heading = heading::TEST262)]
     pub struct Test262Options {
-        /// Run only tests with these features (+NAME) or without them (-NAME), separated by commas. Can be repeated.
+        /// Run only tests with these features (+NAME) or without them (-NAME), separated by commas.
+        /// Can be repeated.
         #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
         pub features: Vec<String> [typed_only selects],
 
-        /// Run each file once: in strict mode only if it allows no other.
+        /// Run each file once, using strict mode only if the test requires it.
         #[arg(long)]
         pub one_mode: bool [typed_only selects],
 
-        /// Save time by running up to N tests in one process of the engine, each with a new global object. A test that
-        /// does not end as expected there runs again in a process of its own [default N: 500].
+        /// Save time by running up to N tests in one engine process, each with a new global object.
+        /// A test with an unexpected result is rerun in a fresh process [default N: 500].
         #[arg(long, value_name = "N", overrides_with = "no_warm",
               value_parser = warm_tests, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
         pub warm: Option<Warm> [clears "no-warm"],
 
-        /// Run each test in a process of its own, even if runner.toml sets `warm`.
+        /// Run each test in a fresh process, even if runner.toml sets `warm`.
         #[arg(long, overrides_with = "warm")]
         pub no_warm: bool [clears "warm"],
 
-        /// With --warm, the percentage of passes and known failures to run again in a process of their own. If one of
-        /// them ends otherwise there, all further tests get their own process [default: 1].
+        /// With --warm, the percentage of passes and known failures to rerun in a fresh process. If
+        /// a result differs, all remaining tests run in fresh processes [default: 1].
         #[arg(long, value_name = "PERCENT", value_parser = percentage)]
         pub warm_check: Option<f64>,
 
-        /// With --warm, a test or a directory of tests that gets a process of its own. Can be repeated.
+        /// With --warm, a test or a directory of tests to always run in a fresh process. Can be
+        /// repeated.
         #[arg(long, value_name = "TEST")]
         pub always_cold: Vec<String> [append],
     }
@@ -330,12 +338,12 @@ option_group! {
 pub enum Warm {
     /// On with the default number of tests, or off.
     Enabled(bool),
-    /// The number of tests for one process.
+    /// The number of tests per process.
     Tests(NonZeroU32),
 }
 
 impl Test262Options {
-    /// Returns the number of tests for one warm engine, or `None` if tests run cold.
+    /// Returns the number of tests per warm engine, or `None` if tests run cold.
     pub fn warm_tests(&self) -> Option<NonZeroU32> {
         match self.warm? {
             Warm::Enabled(true) => NonZeroU32::new(500),
@@ -375,8 +383,8 @@ pub enum Filter {
 }
 
 impl Filter {
-    /// Returns whether a test is left out. `is_of_kind` is true for a test of the class.
-    pub(crate) fn leaves_out(self, is_of_kind: bool) -> bool {
+    /// Returns whether a test is excluded. `is_of_kind` is true if the test belongs to the class.
+    pub(crate) fn excludes(self, is_of_kind: bool) -> bool {
         match self {
             Self::Run => !is_of_kind,
             Self::Skip => is_of_kind,
@@ -394,7 +402,7 @@ impl Filter {
     }
 }
 
-/// How it counts that programs of a group's suites are not built.
+/// What to do if a group contains suites whose programs are not built.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -415,8 +423,8 @@ pub enum Framework {
     #[default]
     #[value(alias = "default")]
     StandardRunner,
-    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. They may always time out or pass, regardless of
-    /// their expectations.
+    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. They may always time out or
+    /// pass, regardless of their expectations.
     NumFuzzer,
 }
 

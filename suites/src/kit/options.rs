@@ -1,4 +1,5 @@
-//! Options that select and configure tests: plain data, filled from a command line or by tests.
+//! Options that select and configure tests. Plain data, filled in from the command line or by unit
+//! tests.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -19,48 +20,50 @@ use crate::syntax::shlex;
 /// The options that select and configure the tests of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The tree's root, an absolute path. Tests run there. All files of the tree are read through it.
+    /// The tree's root, an absolute path. Tests run there. All files of the tree are read through
+    /// it.
     pub root: ReadRoot,
-    /// The suites, and the files of expectations.
+    /// The suites and the expectation files.
     pub suites: SuiteOptions,
     /// The variants, and the kinds of tests that run.
     pub select: SelectOptions,
-    /// The options of a checkout of V8. Other layouts get the defaults.
+    /// Options for a V8 checkout. Other layouts use the defaults.
     pub v8: V8Options,
-    /// The options of a checkout of Node.js. Other layouts get the defaults.
+    /// Options for a Node.js checkout. Other layouts use the defaults.
     pub node: NodeOptions,
-    /// What else Node's suites need to know about the run.
+    /// Additional context that Node's suites need about the run.
     pub node_context: NodeContext,
-    /// The options of test262.
+    /// Options for test262.
     pub test262: Test262Options,
-    /// Those of the caller's environment variables that suites look at: LANG, ASAN, and the options of sanitizers.
+    /// The caller's environment variables that suites read: LANG, ASAN, and the sanitizer options.
     pub variables: Arc<BTreeMap<String, String>>,
-    /// The directory of the build (`--outdir`), relative to the root. It, or its directory `build`, contains
-    /// `v8_build_config.json`.
+    /// The build directory (`--outdir`), relative to the root. Either it or its `build`
+    /// subdirectory contains `v8_build_config.json`.
     pub outdir: PathBuf,
-    /// The architecture (`--arch`). It must agree with the build's configuration, and is used if there is no
-    /// configuration.
+    /// The architecture (`--arch`). It must agree with the build's configuration, and is used if
+    /// there is no configuration.
     pub arch: Option<String>,
     /// `debug` or `release` (`--mode`), with the same conditions as `arch`.
     pub mode: Option<String>,
-    /// The current directory, an absolute path without symbolic links. Paths of tests may also be relative to it,
-    /// unless it is `None`.
+    /// The current directory, an absolute path without symbolic links. Paths of tests may also be
+    /// relative to it, unless it is `None`.
     pub here: Option<PathBuf>,
-    /// Suites, tests, patterns, groups and paths, as typed. If empty, the tree's group `default`, or every suite if the
-    /// tree has no such group.
+    /// Suites, tests, patterns, groups and paths, as typed. If empty, the tree's group `default`,
+    /// or every suite if the tree has no such group.
     pub tests: Vec<String>,
-    /// Whether the only one of [`Self::tests`] may be a part of names, if it means nothing else.
-    pub may_be_part: bool,
-    /// Suites, tests, patterns, groups and paths that are left out (`--exclude`), as typed.
+    /// Whether a single entry in [`Self::tests`] may match as a substring of test names, if it has
+    /// no other meaning.
+    pub allow_substring: bool,
+    /// Suites, tests, patterns, groups and paths to exclude (`--exclude`), as typed.
     pub exclude: Vec<String>,
     /// Expressions that each test must match (`--filter`).
     pub filters: Vec<TestFilter>,
-    /// What these expressions ask about tests that the tree does not know.
+    /// The facts that the filters need and the tree cannot provide.
     pub facts: Arc<FilterFacts>,
-    /// Tests known from an earlier run, by their full names. Those that no longer exist are ignored. If this is not
-    /// empty, [`Self::tests`] selects only among the suites of these tests.
-    pub recalled: Vec<String>,
-    /// The shard of the tests that this run runs; `None`: all tests.
+    /// The full names of tests from a previous run. Those that no longer exist are ignored. If this
+    /// is not empty, [`Self::tests`] selects only among the suites of these tests.
+    pub previous_tests: Vec<String>,
+    /// The shard to run, or `None` for all tests.
     pub shard: Option<Shard>,
     /// The values of `--extra-flags`, each as typed. Each is split as a shell would split it.
     pub extra_flags: Vec<String>,
@@ -68,12 +71,13 @@ pub struct Options {
     pub command_prefix: String,
     /// The value of `--random-seed=` for every test. The caller chooses it; it is not zero.
     pub random_seed: i64,
-    /// Time limit in seconds for a test in a release build, before all factors (`--timeout`); `None`: the default of
-    /// the tree's kind.
+    /// The base timeout in seconds for a test in a release build (`--timeout`), or `None` for the
+    /// layout's default.
     pub timeout: Option<u32>,
-    /// Whether every test is expected to pass at its first attempt, whatever its marks say.
+    /// Whether every test is expected to pass on its first attempt, regardless of its marks.
     pub expects_passes: bool,
-    /// Whether to keep the order of the suites and their files, also for SLOW tests (`--no-sorting`).
+    /// Whether to keep the order of the suites and their files, also for SLOW tests
+    /// (`--no-sorting`).
     pub no_sorting: bool,
     /// How commands that list tests are run.
     pub listings: Listings,
@@ -81,14 +85,15 @@ pub struct Options {
     pub shell: Shell,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
     pub warm: Option<Warming>,
-    /// A directory for what speeds up later runs and listings, if there is one.
+    /// The directory for caches that speed up later runs and listings, if there is one.
     pub cache: Option<PathBuf>,
-    /// Whether tests are only listed, not run. The build's programs must then exist only if they list their own tests.
+    /// Whether tests are only listed, not run. The build's programs must then exist only if they
+    /// list their own tests.
     pub lists: bool,
 }
 
 impl Options {
-    /// Returns the directory of the suites.
+    /// Returns the directory that contains the suites.
     pub fn test_root(&self) -> PathBuf {
         self.root.join(
             self.suites
@@ -98,12 +103,12 @@ impl Options {
         )
     }
 
-    /// Whether `--outdir` names another directory than the default one.
+    /// Whether `--outdir` differs from the default.
     pub(crate) fn has_named_outdir(&self) -> bool {
         self.outdir != Self::default().outdir
     }
 
-    /// Returns the words of all `--extra-flags`.
+    /// Returns all `--extra-flags` values, split into arguments.
     pub(crate) fn split_extra_flags(&self) -> Result<Vec<String>, OpenError> {
         let mut flags = Vec::new();
         for value in &self.extra_flags {
@@ -112,8 +117,8 @@ impl Options {
         Ok(flags)
     }
 
-    /// Whether the tree's own build runs the tests: no option names another engine.
-    pub(crate) fn uses_own_engine(&self) -> bool {
+    /// Whether the tests run on the tree's build, because no option selects another engine.
+    pub(crate) fn uses_tree_engine(&self) -> bool {
         self.shell == Shell::FromTree && self.suites.shell_dir.is_none()
     }
 }
@@ -129,7 +134,7 @@ impl Default for Options {
             node_context: NodeContext::default(),
             test262: Test262Options::default(),
             variables: Arc::default(),
-            may_be_part: false,
+            allow_substring: false,
             outdir: "out".into(),
             arch: None,
             mode: None,
@@ -138,7 +143,7 @@ impl Default for Options {
             exclude: Vec::new(),
             filters: Vec::new(),
             facts: Arc::default(),
-            recalled: Vec::new(),
+            previous_tests: Vec::new(),
             shard: None,
             extra_flags: Vec::new(),
             command_prefix: String::new(),
@@ -158,11 +163,12 @@ impl Default for Options {
 /// How commands that list tests are run.
 #[derive(Clone, Debug)]
 pub struct Listings {
-    /// Runs them; `None`: suites whose tests a command lists cannot be opened.
+    /// Runs the commands. With `None`, suites that need a command to list their tests cannot be
+    /// opened.
     pub runner: Option<Arc<dyn ListRunner>>,
-    /// The time that one command has, all attempts together (`list-timeout`).
+    /// The timeout for one command, across all attempts (`list-timeout`).
     pub timeout: Duration,
-    /// When the whole run ends (`--total-timeout-sec`), if its time is limited.
+    /// The deadline for the whole run (`--total-timeout-sec`), if there is one.
     pub end: Option<Instant>,
 }
 
@@ -176,13 +182,14 @@ impl Listings {
         runner.run(command).map_err(ListError::Start)
     }
 
-    /// Returns the time that a command has which begins now, and the limit in words, with the option that sets it.
+    /// Returns the timeout for a command that starts at `now`, and a description of it that
+    /// mentions the option that sets it.
     pub fn limit(&self, now: Instant) -> (Duration, String) {
         let left = self.end.map(|end| end.saturating_duration_since(now));
         match left.filter(|left| *left < self.timeout) {
             Some(left) => (
                 left,
-                "before the run's time was over (--total-timeout-sec)".into(),
+                "before the run timed out (--total-timeout-sec)".into(),
             ),
             None => (
                 self.timeout,
@@ -220,27 +227,27 @@ pub enum Shell {
 /// Splits an option's value as a shell would.
 ///
 /// # Errors
-/// An open quote.
+/// Fails on an unterminated quote.
 pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, OpenError> {
     shlex::split_for(System::HOST, value)
         .map_err(|e| OpenError::option(option, value, e.to_string()))
 }
 
-/// What Node's suites need to know about a run, besides their options.
+/// The context that Node's suites need about a run, in addition to their options.
 #[derive(Clone, Debug, Default)]
 pub struct NodeContext {
-    /// The full names of tests that count as marked FLAKY (`--flaky-from-history`).
+    /// The full names of tests that are treated as marked FLAKY (`--flaky-from-history`).
     pub known_flaky: Vec<String>,
-    /// Where tests get their temporary directories; `None`: in that of the system.
+    /// Where tests create their temporary directories, or `None` for the system default.
     pub temp_dir: Option<PathBuf>,
     /// Whether tests are labelled with their modules (`--conformance`).
     pub by_module: bool,
 }
 
-/// One of several parts of all tests.
+/// One of several disjoint subsets of the tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
-    /// The number of this shard, from 1.
+    /// The 1-based number of this shard.
     pub run: u32,
     /// The number of shards.
     pub count: u32,
@@ -252,18 +259,19 @@ impl Shard {
         (1..=count).contains(&run).then_some(Self { run, count })
     }
 
-    /// Returns the number of this shard, from 0, and the number of shards, as V8's reports contain them.
+    /// Returns the 0-based number of this shard and the number of shards, as in V8's reports.
     pub fn id_and_count(self) -> (u32, u32) {
         (self.run - 1, self.count)
     }
 
-    /// Returns whether the shard contains the test at `position` (from 0), if tests are divided round-robin.
+    /// Returns whether the shard contains the test at `position` (from 0), if tests are divided
+    /// round-robin.
     pub fn has_position(self, position: u64) -> bool {
         position % u64::from(self.count) == u64::from(self.run - 1)
     }
 }
 
-/// How a version divides tests among shards.
+/// How the upstream runner divides tests among shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sharding {
     /// By a hash of each test instance's id (V8 8 and later).
@@ -276,22 +284,24 @@ pub enum Sharding {
     Files,
 }
 
-/// How tests run in warm engines. Clones end together.
+/// The settings for running tests in warm engines. Calling [`end`](Self::end) affects all clones.
 #[derive(Clone, Debug)]
 pub struct Warming {
-    /// The number of tests for one process.
+    /// The number of tests per process.
     pub tests: NonZeroU32,
-    /// An option that writes the verdicts to a file on which others rely. Tests may then share a process only if each
-    /// gets a new runtime.
+    /// The option, if any, that publishes the verdicts in a file that others rely on. Tests may
+    /// then share a process only if each has a new runtime.
     pub published_by: Option<&'static str>,
-    /// Whether the command line asks for it. A default from a configuration file is dropped silently where it cannot apply.
+    /// Whether warm mode was requested on the command line. A default from a configuration file is
+    /// silently ignored where it cannot apply.
     pub is_typed: bool,
     checked: f64,
     ended: Arc<AtomicBool>,
 }
 
 impl Warming {
-    /// `checked` is the share of warm results, from 0 to 1, that run again in a process of their own.
+    /// `checked` is the fraction of warm results, from 0 to 1, that are verified by a rerun in a
+    /// fresh process.
     pub fn new(tests: NonZeroU32, checked: f64) -> Self {
         Self {
             tests,
@@ -302,7 +312,7 @@ impl Warming {
         }
     }
 
-    /// Makes all further tests run cold.
+    /// Makes all remaining tests run cold.
     pub fn end(&self) {
         self.ended.store(true, Ordering::Relaxed);
     }
@@ -312,7 +322,7 @@ impl Warming {
         self.ended.load(Ordering::Relaxed)
     }
 
-    /// Whether the test with this id is in the sample of a seed.
+    /// Whether the test with this id is in the verification sample for this seed.
     pub(crate) fn checks(&self, id: &str, seed: i64) -> bool {
         let mut hasher = DefaultHasher::new();
         (id, seed).hash(&mut hasher);
@@ -323,19 +333,19 @@ impl Warming {
 /// Facts about tests from outside the tree.
 #[derive(Clone, Debug, Default)]
 pub struct FilterFacts {
-    /// The [history keys](flotilla_messages::history_key) of the tests that failed or were flaky when they last ran, for
-    /// `failed(last)`.
+    /// The [history keys](flotilla_messages::history_key) of the tests that failed or were flaky
+    /// when they last ran, for `failed(last)`.
     pub failed: HashSet<u64>,
     /// The files that differ from those of each revision, for `changed(REVISION)`.
     pub changed: HashMap<String, ChangedFiles>,
 }
 
-/// Files that were changed. A test's files are its source and the files beside it that differ from it only in what
-/// follows the name, such as `a.out` and `a-expected.txt` beside `a.js`.
+/// A set of changed files. A test's files are its source and the files next to it with the same
+/// stem, such as `a.out` and `a-expected.txt` next to `a.js`.
 #[derive(Clone, Debug, Default)]
 pub struct ChangedFiles(HashSet<PathBuf>);
 
-/// What names of files with expected output have before their extension, as in WebKit.
+/// The suffix, before the extension, of files with expected output, as in WebKit.
 const EXPECTED: &str = "-expected";
 
 impl ChangedFiles {
@@ -355,7 +365,7 @@ impl ChangedFiles {
         Self(stems)
     }
 
-    /// True if any file of the test with this source was changed.
+    /// Whether any file of the test with this source was changed.
     pub fn has_test(&self, source: &Path) -> bool {
         self.0.contains(&source.with_extension(""))
     }

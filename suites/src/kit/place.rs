@@ -1,16 +1,17 @@
-//! Directories whose files become arguments.
+//! Directories whose files are passed to tests as arguments.
 
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, with_bytes_shown};
 
-/// A directory whose files become arguments. If it lies below the root, the arguments are relative to the root.
+/// A directory whose files are passed as arguments. If it is inside the root, the arguments are
+/// relative to the root.
 #[derive(Clone, Debug)]
 pub struct Place {
     path: PathBuf,
-    /// The path relative to the root, with a trailing slash, if the directory lies below the root. Empty for the root
-    /// itself.
+    /// The path relative to the root, with a trailing slash, if the directory is inside the root.
+    /// Empty for the root itself.
     relative: Option<String>,
 }
 
@@ -36,7 +37,7 @@ impl Place {
         self.path.join(name)
     }
 
-    /// Returns the file `name` in the directory as an argument. The name is used as it is.
+    /// Returns the file `name` in the directory as an argument, without normalizing the name.
     pub fn arg(&self, name: &str) -> Arg {
         match &self.relative {
             Some(relative) => Arg::Path(format!("{relative}{name}")),
@@ -46,7 +47,8 @@ impl Place {
         }
     }
 
-    /// Returns the file `name` in the directory as an argument, where the name may lead out of the directory.
+    /// Returns the file `name` as a normalized argument, for a name that may point outside the
+    /// directory.
     pub fn arg_normalized(&self, root: &Path, name: &str) -> Arg {
         Arg::below(root, &normalize(&self.path.join(name)))
     }

@@ -1,6 +1,6 @@
-//! The test cases of Node's suites (Node 24 `test/testpy/__init__.py`: `GetRunConfiguration`;
-//! `tools/test.py`: `TestCase.Run`, `Execute`), with the directives in a test's source and the
-//! module that it is about.
+//! Builds the test cases of Node's suites (Node 24 `test/testpy/__init__.py`:
+//! `GetRunConfiguration`; `tools/test.py`: `TestCase.Run`, `Execute`). Also parses the directives
+//! in a test's source, and determines which module a test covers.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,8 +22,8 @@ use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
 use crate::files::read_text;
 use crate::kind::{
-    CaseContext, FileError, Mode, OwnFlags, OwnTest, PreparedTest, SkippedByHost, TERM_GRACE,
-    TestError, portable_arg,
+    CaseContext, FileError, KindFlags, Mode, PreparedTest, SourceSkip, TERM_GRACE, TestError,
+    UpstreamTest, portable_arg,
 };
 use crate::kit::option_groups::FlakyTests;
 use crate::kit::{owned, owned_pairs};
@@ -32,7 +32,7 @@ const ERROR_REPORTER: [&str; 2] = [
     "--test-reporter=./test/common/test-error-reporter.js",
     "--test-reporter-destination=stdout",
 ];
-/// The time from SIGABRT to SIGKILL, in which a process writes its core file.
+/// The grace period between SIGABRT and SIGKILL, during which a process writes its core file.
 const ABORT_GRACE: Duration = Duration::from_secs(30);
 /// The number of reruns with `--flaky-tests=keep_retrying`.
 const RETRIES: u32 = 99;
@@ -40,19 +40,19 @@ const RETRIES: u32 = 99;
 /// Why one of Node's tests cannot run.
 #[derive(Debug, thiserror::Error)]
 enum NodeTestError {
-    #[error("`// Env:` has '{0}', which is not NAME=VALUE")]
+    #[error("invalid `// Env:` entry '{0}': expected NAME=VALUE")]
     Env(String),
     #[error("its addon is not built: {}/build is missing (make build-{target})", .dir.display())]
     AddonNotBuilt { dir: PathBuf, target: String },
 }
 
-/// One of Node's tests whose source was read.
+/// A Node test whose source has been read.
 #[derive(Debug)]
 pub struct NodePrepared {
     suite: Arc<NodeSuite>,
     test: NodeTest,
     directives: NodeDirectives,
-    skipped: Option<SkippedByHost>,
+    skipped: Option<SourceSkip>,
 }
 
 impl NodePrepared {
@@ -74,10 +74,10 @@ impl NodePrepared {
         let skipped = match by_option {
             Some(part) => Some((format!("--skip-tests={part}"), false)),
             None => runtime
-                .lack(&suite.name, &directives.flags, &source)
+                .skip_reason(&suite.name, &directives.flags, &source)
                 .map(|reason| (reason.into(), true)),
         };
-        let skipped = skipped.map(|(reason, by_host)| SkippedByHost {
+        let skipped = skipped.map(|(reason, by_host)| SourceSkip {
             reason,
             by_host,
             line: None,
@@ -90,7 +90,8 @@ impl NodePrepared {
         })
     }
 
-    /// Whether its output is compared with a file. Such suites have rules of their own, and ignore most options.
+    /// Whether the test's output is compared with a file. Such suites follow separate rules and
+    /// ignore most options.
     fn has_expected_output(&self) -> bool {
         matches!(
             self.suite.config.class,
@@ -105,12 +106,12 @@ impl NodePrepared {
             serial,
             ..
         } = &*self.suite;
-        let mut env: BTreeMap<String, String> = owned_pairs(&checkout.own.env);
+        let mut env: BTreeMap<String, String> = owned_pairs(&checkout.upstream.env);
         env.extend(checkout.runtime.env.clone());
         let reads_env = if self.has_expected_output() {
             config.reads_env
         } else {
-            checkout.own.reads_env
+            checkout.upstream.reads_env
         };
         let words = if reads_env {
             self.directives.env.as_slice()
@@ -129,10 +130,10 @@ impl NodePrepared {
     fn args(&self, context: &CaseContext<'_>, env: &mut BTreeMap<String, String>) -> Vec<Arg> {
         let NodeCheckout {
             run,
-            own,
+            upstream,
             runtime,
             facts,
-            around,
+            special_command_parts,
             ..
         } = &*self.suite.checkout;
         let NodeDirectives {
@@ -143,14 +144,16 @@ impl NodePrepared {
         } = &self.directives;
         let options = &run.options.node;
         let is_plain = !self.has_expected_output();
-        let flags = if is_plain && facts.refuses(flags) {
+        let flags = if is_plain && facts.rejects_flags(flags) {
             &[]
         } else {
             &flags[..]
         };
         let mut words = runtime.args(flags, *imports_node_test, env);
         if is_plain {
-            if runtime.is_node && own.error_reporter == ErrorReporter::WhereUsed && *uses_node_test
+            if runtime.is_node
+                && upstream.error_reporter == ErrorReporter::WhereUsed
+                && *uses_node_test
             {
                 words.extend(owned(&ERROR_REPORTER));
             }
@@ -159,10 +162,10 @@ impl NodePrepared {
                 words.extend(owned(&[
                     "--trace-opt",
                     "--trace-file-names",
-                    own.always_optimize,
+                    upstream.always_optimize,
                 ]));
             }
-            if runtime.is_node && own.error_reporter == ErrorReporter::Always {
+            if runtime.is_node && upstream.error_reporter == ErrorReporter::Always {
                 words.extend(owned(&ERROR_REPORTER));
             }
         }
@@ -174,11 +177,11 @@ impl NodePrepared {
             args.push(Arg::Path("tools/run-worker.js".into()));
         }
         args.push(self.suite.dir.arg(&self.test.file));
-        args.extend(around[1].iter().cloned().map(Arg::Text));
+        args.extend(special_command_parts[1].iter().cloned().map(Arg::Text));
         args
     }
 
-    /// Returns the path of the file beside the test that has this extension.
+    /// Returns the path of the test's companion file with this extension.
     fn beside(&self, extension: &str) -> (PathBuf, Arg) {
         let file = format!("{}.{extension}", self.test.name());
         (self.suite.dir.join(&file), self.suite.dir.arg(&file))
@@ -187,10 +190,11 @@ impl NodePrepared {
     fn process(&self) -> ProcessSetup {
         let suite = &self.suite;
         let class = self.suite.config.class;
-        let may_ask = suite.checkout.own.reads_address_space && !self.has_expected_output();
+        let may_set_limit =
+            suite.checkout.upstream.reads_address_space && !self.has_expected_output();
         let address_space = match self.directives.address_space {
             _ if System::HOST != System::Linux => None,
-            Some(asked) if may_ask => Some(asked),
+            Some(limit) if may_set_limit => Some(limit),
             _ => (class == SuiteClass::WasmAllocation).then_some(5 << 30),
         };
         let has_core_files = System::HOST != System::Windows;
@@ -210,8 +214,9 @@ impl NodePrepared {
         }
     }
 
-    /// Returns the factor for the time limit (`TIMEOUT_SCALEFACTOR`, `GetTimeout`). SLOW does not count.
-    fn patience(&self) -> f64 {
+    /// Returns the timeout factor (upstream: `TIMEOUT_SCALEFACTOR`, `GetTimeout`). SLOW does not
+    /// affect the factor.
+    fn timeout_factor(&self) -> f64 {
         let is_slow_machine = ["arm", "aarch64", "riscv64"].contains(&std::env::consts::ARCH);
         let of_build = match (
             self.suite.checkout.run.build.mode == Mode::Debug,
@@ -230,7 +235,7 @@ impl NodePrepared {
     }
 }
 
-/// Returns how the process of an ordinary test is set up.
+/// Returns the process setup for an ordinary test.
 fn plain_process(suite: &NodeSuite) -> ProcessSetup {
     let supplied = [
         ("TEST_SERIAL_ID", Supplied::LeaseNumber),
@@ -247,7 +252,8 @@ fn plain_process(suite: &NodeSuite) -> ProcessSetup {
     }
 }
 
-/// Fails if the test of this name needs an addon that was not built: it would only say that a module is missing.
+/// Fails if the test needs an addon that has not been built. Running the test would only report a
+/// missing module.
 fn check_built(suite: &NodeSuite, name: &str) -> Result<(), TestError> {
     let Some((addon, _)) = name.split_once('/') else {
         return Ok(());
@@ -265,12 +271,13 @@ fn check_built(suite: &NodeSuite, name: &str) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Returns a case with what follows from the options and the status files, whoever has made its command.
+/// Builds a case from the options and the status files. `args` are either assembled by this module
+/// or taken from the upstream runner's listing.
 fn plain_case(
     suite: &NodeSuite,
     context: CaseContext<'_>,
     args: Vec<Arg>,
-    patience: f64,
+    timeout_factor: f64,
     negative: bool,
     template: Option<NodeTemplate>,
 ) -> Result<TestCase, TestError> {
@@ -295,7 +302,11 @@ fn plain_case(
         template,
     });
     Ok(TestCase {
-        prefix: [checkout.run.prefix.as_slice(), &checkout.around[0]].concat(),
+        prefix: [
+            checkout.run.prefix.as_slice(),
+            &checkout.special_command_parts[0],
+        ]
+        .concat(),
         term_grace: Some(if options.abort_on_timeout {
             ABORT_GRACE
         } else {
@@ -304,12 +315,18 @@ fn plain_case(
         retries: (flaky == Some(FlakyTests::KeepRetrying)).then_some(RETRIES),
         marked_flaky: flaky.map(|_| MarkedFlaky { tolerated }),
         random_seed: None,
-        ..context.into_case(checkout.program.clone(), args, patience, judge, expectation)
+        ..context.into_case(
+            checkout.program.clone(),
+            args,
+            timeout_factor,
+            judge,
+            expectation,
+        )
     })
 }
 
-/// Returns the place of the binary in a command of the tree's own runner.
-fn place_of_binary(suite: &NodeSuite, own: &OwnTest) -> Option<usize> {
+/// Returns the index of the binary in a command of the upstream runner.
+fn binary_index(suite: &NodeSuite, own: &UpstreamTest) -> Option<usize> {
     let Program::Shell(binary) = &suite.checkout.program else {
         return None;
     };
@@ -317,33 +334,34 @@ fn place_of_binary(suite: &NodeSuite, own: &OwnTest) -> Option<usize> {
     own.argv.iter().position(|word| binary == word.as_str())
 }
 
-/// Whether a test that the tree's own runner has described is of a kind that is known.
-pub fn can_follow(suite: &NodeSuite, own: &OwnTest) -> bool {
+/// Whether we can run and judge a test that the upstream runner listed.
+pub fn supports_upstream(suite: &NodeSuite, own: &UpstreamTest) -> bool {
     let has_known_judge =
         own.judge.as_deref() == Some("exit code") || own.text("expected file").is_some();
     let has_known_input = own.has("terminal") || !own.has("input");
-    has_known_judge && has_known_input && place_of_binary(suite, own).is_some()
+    has_known_judge && has_known_input && binary_index(suite, own).is_some()
 }
 
-/// Returns the case of a test that the tree's own runner has described.
+/// Builds the case for a test that the upstream runner listed.
 ///
 /// # Errors
 /// The test's addon is not built.
-pub fn follow(
+pub fn case_from_upstream(
     suite: &NodeSuite,
-    own: &OwnTest,
+    own: &UpstreamTest,
     context: CaseContext<'_>,
 ) -> Result<TestCase, TestError> {
     let NodeCheckout {
         run,
-        around,
+        special_command_parts,
         runtime,
         ..
     } = &*suite.checkout;
     let root = run.root();
     let file = own.file.clone().unwrap_or_default();
-    let binary = place_of_binary(suite, own).ok_or(FileError::NoSuchTest)?;
-    // Flags must come before the script, which is the test's file unless `--worker` puts another in front of it.
+    let binary = binary_index(suite, own).ok_or(FileError::NoSuchTest)?;
+    // Flags must precede the script, which is the test file unless `--worker` inserts a wrapper
+    // before it.
     let words = &own.argv[binary + 1..];
     let mut script = words
         .iter()
@@ -361,7 +379,7 @@ pub fn follow(
         &context.status_flags,
         &run.build.extra_flags,
         scripts,
-        &around[1],
+        &special_command_parts[1],
     ]
     .concat();
     let args = words.iter().map(|word| portable_arg(word, root)).collect();
@@ -382,7 +400,7 @@ pub fn follow(
         },
         input,
         address_space: own.facts.get("address space").and_then(Value::as_u64),
-        no_core: own.has("ban on core files"),
+        no_core: own.has("core dumps disabled"),
         ..plain_process(suite)
     };
     let mut case = plain_case(
@@ -400,7 +418,7 @@ pub fn follow(
     Ok(own.applied_to(case, root))
 }
 
-/// Adds all outcomes to the expected ones, and returns those that were not among them.
+/// Makes every outcome an expected one, and returns the outcomes that were added.
 fn tolerate(expectation: &mut Expectation) -> Vec<Outcome> {
     let all = [
         Outcome::Pass,
@@ -419,15 +437,15 @@ fn tolerate(expectation: &mut Expectation) -> Vec<Outcome> {
 }
 
 impl PreparedTest for NodePrepared {
-    fn skipped(&self) -> Option<&SkippedByHost> {
+    fn skipped(&self) -> Option<&SourceSkip> {
         self.skipped.as_ref()
     }
 
-    fn own_flags(&self) -> OwnFlags {
+    fn kind_flags(&self) -> KindFlags {
         let suite_file = self.suite.dir.join(TESTCFG);
-        OwnFlags {
+        KindFlags {
             build: Vec::new(),
-            written: self.directives.flags.clone(),
+            from_source: self.directives.flags.clone(),
             suite_file,
         }
     }
@@ -452,7 +470,8 @@ impl PreparedTest for NodePrepared {
             basename: self.test.file.clone(),
             terminal: config.class == SuiteClass::Terminal,
         });
-        // Another runtime need not have the bugs that `known_issues` records.
+        // Other runtimes do not necessarily have the bugs that `known_issues` records, so its tests
+        // are expected to fail only on Node.
         let negative =
             (config.negative && checkout.runtime.is_node) || checkout.run.options.node.expect_fail;
         Ok(TestCase {
@@ -469,7 +488,7 @@ impl PreparedTest for NodePrepared {
                 &self.suite,
                 context,
                 args,
-                self.patience(),
+                self.timeout_factor(),
                 negative,
                 template,
             )?
@@ -477,24 +496,24 @@ impl PreparedTest for NodePrepared {
     }
 }
 
-/// What the source of a test asks for. Only the first line of each kind counts, it may be anywhere,
-/// and its words have no quoting.
+/// The directives in a test's source. Only the first line of each kind applies. It may appear
+/// anywhere in the file, and its arguments cannot be quoted.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct NodeDirectives {
-    /// The words of `// Flags:`.
+    /// The arguments of `// Flags:`.
     pub flags: Vec<String>,
-    /// The words of `// Env:`.
+    /// The `NAME=VALUE` pairs of `// Env:`.
     pub env: Vec<String>,
-    /// The bytes of `// RLIMIT_AS:`.
+    /// The value of `// RLIMIT_AS:`, in bytes.
     pub address_space: Option<u64>,
-    /// Whether the source has `node:test` in quotes.
+    /// Whether the source contains `node:test` in quotes.
     pub uses_node_test: bool,
-    /// Whether it imports or requires that module.
+    /// Whether the source imports or requires `node:test`.
     pub imports_node_test: bool,
 }
 
 impl NodeDirectives {
-    /// Reads a source.
+    /// Parses the directives in a test's source.
     pub fn read(source: &str) -> Self {
         let words = |name| {
             values(source, name)
@@ -548,7 +567,8 @@ fn values<'a>(source: &'a str, name: &'static str) -> impl Iterator<Item = &'a s
     })
 }
 
-/// The suites with tests of all modules, which are called `test-MODULE-...`. Any other suite is a subject of its own.
+/// The suites that mix tests of all modules, named `test-MODULE-...`. Every other suite is treated
+/// as a single module.
 const MIXED: [&str; 5] = [
     "internet",
     "known_issues",
@@ -556,13 +576,14 @@ const MIXED: [&str; 5] = [
     "pummel",
     "sequential",
 ];
-/// The modules and other subjects of Node's documentation that tests are named after. Tests have `-` for `_`.
+/// The modules and other topics in Node's documentation that tests are named after. Test names use
+/// `-` instead of `_`.
 const MODULES: &str = "assert async_hooks buffer child_process cli cluster console crypto debugger dgram \
     diagnostics_channel dns domain errors events ffi fs http http2 https inspector module net os path perf_hooks permission \
     process punycode querystring quic readline repl sqlite stream string_decoder timers tls trace_events tty url util v8 vm \
     wasi webcrypto webstreams whatwg worker zlib";
-/// Beginnings of names that are not the name of their module.
-const OTHER_NAMES: [(&str, &str); 10] = [
+/// Test name prefixes that differ from the name of their module.
+const MODULE_ALIASES: [(&str, &str); 10] = [
     ("async-local-storage", "async_hooks"),
     ("async-wrap", "async_hooks"),
     ("event-emitter", "events"),
@@ -575,7 +596,8 @@ const OTHER_NAMES: [(&str, &str); 10] = [
     ("streams", "stream"),
 ];
 
-/// Returns the module of a test, such as `fs` for `test-fs-read` in `parallel`; `other` if its name has none.
+/// Returns the module that a test covers, such as `fs` for `test-fs-read` in `parallel`, or `other`
+/// if its name does not identify one.
 pub fn module<'a>(suite: &'a str, name: &str) -> &'a str {
     if !MIXED.contains(&suite) {
         return if suite == "async-hooks" {
@@ -589,7 +611,7 @@ pub fn module<'a>(suite: &'a str, name: &str) -> &'a str {
         let rest = name.strip_prefix(&start.replace('_', "-"));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
     };
-    if let Some((_, module)) = OTHER_NAMES.iter().find(|(start, _)| begins(start)) {
+    if let Some((_, module)) = MODULE_ALIASES.iter().find(|(start, _)| begins(start)) {
         return module;
     }
     MODULES

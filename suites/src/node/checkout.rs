@@ -1,4 +1,4 @@
-//! What all suites of a run in a Node.js checkout share.
+//! State shared by all suites of a run in a Node.js checkout.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use flotilla_messages::{Program, System};
 use flotilla_os::ReadRoot;
 
 use super::runtime::{BinaryFacts, ProbeError, Runtime};
-use super::script::OwnRunner;
+use super::script::UpstreamRules;
 use super::status::{ActiveRule, NodeStatus};
 use super::testcfg::{Testcfg, TestcfgError};
 use super::tree;
@@ -19,27 +19,29 @@ use crate::kit::error::OpenError;
 /// A checkout with its runtime, opened for one run.
 #[derive(Debug)]
 pub struct NodeCheckout {
-    /// The facts that trees of all kinds have.
+    /// The facts common to all kinds of trees.
     pub run: Arc<RunFacts>,
-    /// The rules of the tree's own runner.
-    pub own: OwnRunner,
-    /// The binary.
+    /// The version-specific rules of the upstream runner.
+    pub upstream: UpstreamRules,
+    /// The binary under test.
     pub program: Program,
-    /// How it is started.
+    /// How to invoke the binary.
     pub runtime: Runtime,
-    /// What it says about itself.
+    /// What the binary reports about its build.
     pub facts: BinaryFacts,
-    /// The words before and after each command (`--special-command`).
-    pub around: [Vec<String>; 2],
-    /// `root.status` and the files of all suites: each may have rules for any suite.
+    /// The arguments to insert before and after each command (`--special-command`).
+    pub special_command_parts: [Vec<String>; 2],
+    /// `root.status` and the status files of all suites. Any of them may contain rules for any
+    /// suite.
     status: Vec<NodeStatus>,
 }
 
 impl NodeCheckout {
-    /// Reads the status files, and asks the binary about itself.
+    /// Reads the status files and probes the binary.
     ///
     /// # Errors
-    /// A broken status file or host file, an invalid option, or a binary that is missing or does not work.
+    /// A broken status file or host file, an invalid option, or a binary that is missing or does
+    /// not work.
     pub fn open(run: &Arc<RunFacts>, warnings: &mut Vec<String>) -> Result<Self, OpenError> {
         let options = &run.options;
         let root = run.root();
@@ -49,7 +51,7 @@ impl NodeCheckout {
             return Err(OpenError::option("--shell", "builtin", reason));
         };
         let binary = PathBuf::from(path.resolve(root));
-        if options.uses_own_engine() && !options.lists && !binary.exists() {
+        if options.uses_tree_engine() && !options.lists && !binary.exists() {
             let shown = |(dir, _): &(PathBuf, &str)| {
                 run.relative(&dir.join(run.rules.shell))
                     .display()
@@ -59,7 +61,7 @@ impl NodeCheckout {
                 tried: tree::build_dirs(options).iter().map(shown).collect(),
             });
         }
-        let around = options
+        let special_command_parts = options
             .node
             .special_command
             .as_deref()
@@ -68,39 +70,39 @@ impl NodeCheckout {
             .unwrap_or_default();
         let runtime = Runtime::choose(options.suites.host.as_deref(), &binary)?;
         let status = status_files(run)?;
-        let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
-        let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;
+        let is_wrapped = !run.prefix.is_empty() || !special_command_parts[0].is_empty();
+        let facts = probe_binary(run, &binary, &runtime, is_wrapped, warnings)?;
         let version = tree::version(root);
         if runtime.is_node
-            && let Some((own, its)) = version.zip(facts.version.as_deref())
-            && its.split('-').next() != Some(&own)
+            && let Some((expected, actual)) = version.zip(facts.version.as_deref())
+            && actual.split('-').next() != Some(&expected)
         {
             let binary = run.relative(&binary).display();
             warnings.push(format!(
-                "{binary} is Node {its}, but the tree is Node {own}: tests may fail for that reason"
+                "{binary} is Node {actual}, but the checkout is Node {expected}, so some tests may fail"
             ));
         }
         if root.join("src").is_dir() && !root.join("deps").is_dir() {
             warnings.push(
-                "the tree has no deps/: tests that read files there will fail or skip themselves"
+                "the checkout has no deps/: tests that read files there will fail or skip themselves"
                     .into(),
             );
         }
         Ok(Self {
             run: Arc::clone(run),
-            own: OwnRunner::read(root)?,
+            upstream: UpstreamRules::read(root)?,
             program,
             runtime,
             facts,
-            around,
+            special_command_parts,
             status,
         })
     }
 
-    /// Returns the rules that hold in this run.
+    /// Returns the status file rules that apply to this run.
     ///
     /// # Errors
-    /// A definition uses itself.
+    /// A definition is recursive.
     pub fn rules(&self) -> Result<Vec<ActiveRule<'_>>, OpenError> {
         let facts = &self.facts;
         let options = &self.run.options.node;
@@ -122,7 +124,7 @@ impl NodeCheckout {
             ),
             (
                 "asan",
-                switch(if self.own.asan_by_variable {
+                switch(if self.upstream.asan_from_env {
                     self.run
                         .options
                         .variables
@@ -141,7 +143,7 @@ impl NodeCheckout {
 /// Reads the `testcfg.py` in the directory of a suite.
 ///
 /// # Errors
-/// Why it cannot be read or is not understood.
+/// The file cannot be read, or its content is not recognised.
 pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, TestcfgError> {
     Testcfg::read(&String::from_utf8_lossy(&dir.read(TESTCFG)?))
 }
@@ -165,8 +167,10 @@ fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
     Ok(files)
 }
 
-/// Asks the binary, if there is one. If it is not started or need not work by itself, an ordinary build is assumed.
-fn ask(
+/// Probes the binary, if it exists. Assumes an ordinary build if the binary cannot be spawned. If
+/// it runs but prints no facts, that is an error, unless tests are only being listed or the binary
+/// runs through a wrapper command.
+fn probe_binary(
     run: &RunFacts,
     binary: &Path,
     runtime: &Runtime,
@@ -178,12 +182,12 @@ fn ask(
         return Ok(assumed);
     }
     let file = run.relative(binary).to_owned();
-    match BinaryFacts::ask(binary, runtime, &run.options.listings) {
+    match BinaryFacts::probe(binary, runtime, &run.options.listings) {
         Ok(facts) => Ok(facts),
         Err(reason @ ProbeError::NoAnswer(_)) if !run.options.lists && !is_wrapped => {
             Err(OpenError::Suite {
                 file,
-                reason: format!("cannot ask it for its architecture: {reason}"),
+                reason: format!("cannot determine its architecture: {reason}"),
             })
         }
         Err(reason) => {
@@ -207,7 +211,7 @@ fn special_command(value: &str) -> Result<[Vec<String>; 2], OpenError> {
         .map(|part| unquote(part).split_whitespace().map(String::from).collect()))
 }
 
-/// Python's `urllib.parse.unquote`.
+/// Decodes percent escapes, like Python's `urllib.parse.unquote`.
 fn unquote(text: &str) -> String {
     let mut pieces = text.split('%');
     let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();

@@ -1,7 +1,8 @@
 //! Conditions and values in Node's status files (Node 24 `tools/test.py`: `ParseCondition`).
 //!
-//! `==` and `!=` bind tightest, then `if`, then `&&`, `||` and `,`, which are equal and group from the left. A value is a
-//! set of words, and `A == B` holds if the sets meet.
+//! `==` and `!=` bind tightest, then `if`, then `&&`, `||` and `,`, which share one precedence
+//! level and are left-associative. A value is a set of words, and `A == B` is true if the sets
+//! intersect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,8 @@ use crate::syntax::python::Problem;
 
 /// The maximum number of tokens in an expression. It bounds the depth of the tree.
 const MAX_TOKENS: usize = 200;
-/// The maximum number of definitions that one value may expand, so that one that uses itself ends.
+/// The maximum number of definitions that one value may expand, so that recursive definitions
+/// terminate.
 const MAX_EXPANSIONS: u32 = 16;
 
 /// An expression, with the byte offset of its operator or its only word.
@@ -27,10 +29,10 @@ enum StatusTerm {
     Binary(Box<StatusExpr>, &'static str, Box<StatusExpr>),
 }
 
-/// The operators, from those that bind least.
+/// The operators, from lowest to highest precedence.
 const LEVELS: [&[&str]; 3] = [&["&&", "||", ","], &["if"], &["==", "!="]];
 
-/// The tokens that are left, last first, each with its byte offset.
+/// The remaining tokens in reverse order, each with its byte offset.
 struct StatusTokens<'a> {
     left: Vec<(usize, &'a str)>,
     end: usize,
@@ -112,28 +114,28 @@ impl<'a> StatusTokens<'a> {
     }
 }
 
-/// What the names in expressions mean.
+/// The variables and definitions that expressions can refer to.
 #[derive(Debug, Default)]
 pub struct StatusScope<'a> {
     /// The values of variables, by name without `$`. Any other variable is the empty set.
     pub variables: BTreeMap<&'a str, &'a str>,
-    /// The definitions of all files, by name in lower case.
+    /// The definitions from all files, by lowercase name.
     pub definitions: BTreeMap<&'a str, &'a StatusExpr>,
 }
 
 impl StatusExpr {
-    /// Parses a condition that begins at the byte `offset` of its file.
+    /// Parses a condition that starts at byte `offset` of its file.
     ///
     /// # Errors
-    /// A syntax error, or a value where a condition must be.
+    /// A syntax error, or a value where a condition is expected.
     pub fn condition(text: &str, offset: usize) -> Result<Self, Problem> {
         Self::parse(text, offset, true)
     }
 
-    /// Parses a value that begins at the byte `offset` of its file.
+    /// Parses a value that starts at byte `offset` of its file.
     ///
     /// # Errors
-    /// A syntax error, or a condition where a value must be.
+    /// A syntax error, or a condition where a value is expected.
     pub fn value(text: &str, offset: usize) -> Result<Self, Problem> {
         Self::parse(text, offset, false)
     }
@@ -150,7 +152,7 @@ impl StatusExpr {
         }
     }
 
-    /// Finds what would raise an exception in Node's runner.
+    /// Rejects expressions that would raise an exception in Node's runner.
     fn check(&self, is_condition: bool) -> Result<(), Problem> {
         match (&self.term, is_condition) {
             (StatusTerm::Constant(_), true)
@@ -178,23 +180,27 @@ impl StatusExpr {
     /// Evaluates a condition.
     ///
     /// # Errors
-    /// A definition uses itself.
+    /// A definition is recursive.
     pub fn holds(&self, scope: &StatusScope<'_>) -> Result<bool, Problem> {
-        self.truth(scope, &mut 0).ok_or_else(|| self.endless())
+        self.truth(scope, &mut 0)
+            .ok_or_else(|| self.recursion_error())
     }
 
     /// Evaluates a value.
     ///
     /// # Errors
-    /// A definition uses itself.
+    /// A definition is recursive.
     pub fn words(&self, scope: &StatusScope<'_>) -> Result<BTreeSet<String>, Problem> {
-        self.set(scope, &mut 0).ok_or_else(|| self.endless())
+        self.set(scope, &mut 0)
+            .ok_or_else(|| self.recursion_error())
     }
 
-    fn endless(&self) -> Problem {
+    fn recursion_error(&self) -> Problem {
         Problem::new(
             self.at,
-            format!("this uses more than {MAX_EXPANSIONS} definitions, or one that uses itself"),
+            format!(
+                "this expands more than {MAX_EXPANSIONS} definitions, or a definition that uses itself"
+            ),
         )
     }
 

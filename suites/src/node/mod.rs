@@ -1,12 +1,14 @@
-//! The tests of a Node.js checkout, by the rules of its `tools/test.py` on Node or another
-//! runtime.
+//! Runs the tests of a Node.js checkout, on Node or another runtime, following the rules of the
+//! checkout's `tools/test.py`.
 //!
-//! If the tree's Python is known in full, none is executed for a run. Where known versions differ,
-//! the text of their scripts decides ([`script`]). Any other Python is asked ([`own_listing`]).
-//! [`NodeTree`] finds the version and the binary. With the first suite, the
-//! [`checkout`] is opened: it reads all [`status`] files, since each may have rules for any suite,
-//! and asks the [`runtime`] about itself. A suite's [`testcfg`] says which files are tests and how
-//! they run.
+//! If the checkout's Python code matches a known version, a run executes no Python. Differences
+//! between known versions are detected from the source of their scripts ([`script`]). With unknown
+//! Python code, the upstream runner is queried instead ([`own_listing`]).
+//!
+//! [`NodeTree`] finds the version and the binary. Opening the first suite also opens the
+//! [`checkout`], which reads all [`status`] files, since any of them may contain rules for any
+//! suite, and probes the [`runtime`]. A suite's [`testcfg`] determines which files are tests and
+//! how they run.
 
 mod case;
 mod checkout;

@@ -1,4 +1,4 @@
-"""Prints the tests that Node's own runner would run, for own_listing.rs: one line of JSON each.
+"""Prints the tests that Node's upstream runner would run, for own_listing.rs: one line of JSON each.
 
 usage, in the root of a checkout: python3 own_listing.py LEFT-OUT,SUITES [--default-suites=ALL,SUITES] [test.py's arguments]
 
@@ -34,12 +34,12 @@ sys.stdout = sys.stderr
 OUTCOMES = {'pass', 'fail', 'crash', 'timeout'}
 # The values of these variables are only known when a test starts.
 SUPPLIED = {'TEST_SERIAL_ID': 'supplied', 'TEST_THREAD_ID': 'supplied'}
-# Checksums of the methods that get from an output to an outcome in Node 18 to 24: those of TestOutput, and DidFail.
+# Checksums of the methods that turn an output into an outcome in Node 18 to 24: those of TestOutput, and DidFail.
 KNOWN_JUDGING = {0xde3b9831, 0xfd397ea5, 0xc596e300, 0xb354245a, 0x461b7a73}
-# The variables that Node's runner removes. They are named even if they are not set here, since they may be elsewhere.
+# The variables that Node's runner unsets. They are listed even if they are not set here, since they may be on other machines.
 REMOVED = {'NODE_OPTIONS', 'NODE_PATH', 'NODE_REPL_EXTERNAL_MODULE'}
 
-# The suites import the runner by the name `test`, which a package of Python has too.
+# The suites import the runner as `test`, which is also the name of a standard Python package.
 spec = importlib.util.spec_from_file_location('test', RUNNER)
 test = sys.modules['test'] = importlib.util.module_from_spec(spec)
 spec.loader.exec_module(test)
@@ -73,12 +73,12 @@ def judge(case):
 
 
 def unknown_judging(case, result):
-  """Returns the name of a function that has a say in the outcome of a test and is not known, or None."""
+  """Returns the name of an unknown function that affects the outcome of a test, or None."""
   functions = [function for name, function in vars(type(result)).items() if name != '__init__']
   for function in filter(inspect.isfunction, functions + [method(case, 'DidFail')]):
     if zlib.crc32(code_of(function).encode()) not in KNOWN_JUDGING:
       return function.__qualname__
-  # `runner` reads the judges that are in a testcfg.py.
+  # `runner` itself inspects the judges that are defined in a testcfg.py.
   function = method(case, 'IsFailureOutput')
   if function and judge(case) != 'exit code' and not function.__code__.co_filename.endswith('testcfg.py'):
     return function.__qualname__
@@ -86,7 +86,7 @@ def unknown_judging(case, result):
 
 
 def start(case):
-  """Runs a test without its process. Returns how that would start, its limits, and the runner's result."""
+  """Runs a test without spawning its process. Returns how it would be spawned, its limits, and the runner's result."""
   started, limits = {}, {}
 
   def run_process(context, timeout, args, env=os.environ, stdin=None, preexec_fn=None, stdout=None, stderr=None, **others):
@@ -105,7 +105,7 @@ def start(case):
 
 
 def check_start(case, started):
-  """Ends the script if `runner` could not start a test as the tree's runner does."""
+  """Exits if `runner` could not start a test the same way as the upstream runner."""
   if started['others']:
     sys.exit('a test is started with unknown settings: ' + ', '.join(started['others']))
   if type(case) in checked_kinds:
@@ -119,12 +119,12 @@ def check_start(case, started):
 def describe(case, flaky_tests):
   started, limits, result = start(case)
   check_start(case, started)
-  # `runner` gives a test its terminal without this script.
+  # `runner` provides the test's terminal without this script.
   in_terminal = any(word.endswith('pseudo-tty.py') for word in started['argv'][:2])
   env = started['env']
   changed = {name for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)}
   name = '/'.join(case.path)
-  is_excused = flaky_tests == 'dontcare' and 'flaky' in case.outcomes
+  is_tolerated = flaky_tests == 'dontcare' and 'flaky' in case.outcomes
   return {
       'name': os.path.splitext(name)[0] if case.file.endswith(name) else name,
       'variant': 'default',
@@ -134,8 +134,8 @@ def describe(case, flaky_tests):
       'argv': started['argv'][2:] if in_terminal else started['argv'],
       'env': {name: env.get(name) for name in changed | (REMOVED - set(env))},
       'facts': {
-          'time limit': float(started['timeout']),
-          'expected outcomes': sorted(word.upper() for word in (OUTCOMES if is_excused else OUTCOMES & case.outcomes)),
+          'timeout': float(started['timeout']),
+          'expected outcomes': sorted(word.upper() for word in (OUTCOMES if is_tolerated else OUTCOMES & case.outcomes)),
           'mark SLOW': 'slow' in case.outcomes,
           'mark FLAKY': 'flaky' in case.outcomes,
           'inverted outcome': bool(case.IsNegative()),
@@ -144,7 +144,7 @@ def describe(case, flaky_tests):
           'terminal': in_terminal,
           'input': started['input'],
           'address space': limits.get('AS'),
-          'ban on core files': 'CORE' in limits,
+          'core dumps disabled': 'CORE' in limits,
       },
   }
 
@@ -167,7 +167,7 @@ def note_classification(kind):
 
 
 def hide_suites():
-  """Keeps the code of suites that are left out from running, since it may be broken. Their status files still count."""
+  """Prevents the code of excluded suites from running, since it may be broken. Their status files still apply."""
   load = test.TestRepository.GetConfiguration
 
   def configuration(repository, context):
@@ -200,9 +200,9 @@ for kind in vars(test).values():
 if hasattr(test, 'TestRepository') and hasattr(test, 'TestConfiguration'):
   hide_suites()
 test.RunTestCases = list_tests
-# The runner starts the binary several times, and looks for its end after longer and longer pauses.
+# The runner spawns the binary several times, and polls for its exit with growing delays.
 test.INITIAL_SLEEP_TIME, test.SLEEP_TIME_FACTOR = 0.0005, 1
 sys.argv = [RUNNER] + arguments
-# The result is also 1 if no test would run. That is an answer, unless the runner has not got as far as the tests.
+# The result is also 1 if no test would run. That is a valid listing, unless the runner failed before it reached the tests.
 code = test.Main()
 sys.exit(0 if classified else code)

@@ -1,4 +1,4 @@
-//! Asks Node's own runner which tests it would run with the options of a run.
+//! Queries Node's upstream runner for the tests that it would run with this run's options.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -18,13 +18,14 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
     source: include_str!("own_listing.py"),
     max_output: PythonScript::MAX_LISTING,
-    patience: 1,
+    timeout_factor: 1,
 };
 
-/// The most tests of one suite that are named to the runner, which lists the suite anew for each.
+/// The maximum number of tests per suite to pass to the upstream runner by name. That runner lists
+/// the whole suite again for each name, so many names would be slow.
 const MAX_NAMED: usize = 20;
 
-/// Returns the question of `runner verify`.
+/// Returns the query for `runner verify`.
 pub fn query(run: &RunFacts) -> RunnerQuery {
     let options = &run.options;
     let flaky_tests = options
@@ -50,8 +51,8 @@ pub fn query(run: &RunFacts) -> RunnerQuery {
     }
 }
 
-/// Returns the question about the suites of these selectors.
-pub fn question(run: &RunFacts, selectors: &[&Selector]) -> RunnerQuery {
+/// Returns the query that lists the suites of these selectors.
+pub fn listing_query(run: &RunFacts, selectors: &[&Selector]) -> RunnerQuery {
     let (asked, others): (Vec<_>, Vec<_>) = suites(run.root(), &run.test_root)
         .into_iter()
         .partition(|suite| selectors.iter().any(|it| it.suite == *suite));
@@ -66,7 +67,7 @@ pub fn question(run: &RunFacts, selectors: &[&Selector]) -> RunnerQuery {
     }
     RunnerQuery {
         script: PythonScript {
-            max_output: PythonScript::MAX_ANSWER,
+            max_output: PythonScript::MAX_SMALL_LISTING,
             ..SCRIPT
         },
         args,
@@ -74,10 +75,11 @@ pub fn question(run: &RunFacts, selectors: &[&Selector]) -> RunnerQuery {
     }
 }
 
-/// Returns patterns of the runner that cover the given ones and do not overlap; `None` if it takes the whole suite.
+/// Returns non-overlapping upstream patterns that cover the given patterns, or `None` if the whole
+/// suite must be listed.
 fn first_components(patterns: &[&Pattern]) -> Option<BTreeSet<String>> {
     if let [Pattern::Components(only)] = patterns {
-        return Some([only.first_of_name().into()].into());
+        return Some([only.first_name_component().into()].into());
     }
     let mut names = BTreeSet::new();
     for pattern in patterns {
@@ -96,21 +98,21 @@ fn first_components(patterns: &[&Pattern]) -> Option<BTreeSet<String>> {
     (names.len() <= MAX_NAMED).then_some(names)
 }
 
-/// Asks which of these suites run by default.
+/// Queries which of these suites run by default.
 ///
 /// # Errors
-/// The runner fails.
+/// The upstream runner fails.
 pub fn default_suites(run: &RunFacts, all: &[String]) -> Result<BTreeSet<String>, ListError> {
     let mut args = vec!["".into(), option("--default-suites", all.join(","))];
     args.extend(arguments(run));
     let script = PythonScript {
-        max_output: PythonScript::MAX_ANSWER,
+        max_output: PythonScript::MAX_SMALL_LISTING,
         ..SCRIPT
     };
     script.run(args, &run.options.listings)?.values().collect()
 }
 
-/// Whether there is the binary, without which the runner lists nothing.
+/// Whether the binary exists. Without it, the upstream runner lists nothing.
 pub fn is_built(run: &RunFacts) -> bool {
     match run.engine() {
         Program::Shell(binary) => Path::new(&binary.resolve(run.root())).exists(),
@@ -118,7 +120,7 @@ pub fn is_built(run: &RunFacts) -> bool {
     }
 }
 
-/// Returns the options for Node's runner that give tests the commands and the expectations which they have in a run.
+/// Returns the options that make Node's runner use the same commands and expectations as this run.
 fn arguments(run: &RunFacts) -> Vec<OsString> {
     let options = &run.options;
     let node = &run.options.node;
@@ -155,11 +157,12 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
     args
 }
 
-/// Returns one of TESTS as Node's runner understands it, which takes no paths from the current directory.
+/// Converts a TESTS argument for Node's runner, which does not accept paths relative to the current
+/// directory.
 fn from_test_root(text: &str, run: &RunFacts) -> OsString {
     let path = normalize(&run.options.here.as_deref().unwrap_or(run.root()).join(text));
     match path.strip_prefix(&run.test_root) {
-        // The prefix keeps the name of a directory from being taken for a subsystem.
+        // The prefix prevents a directory name from being treated as a subsystem.
         Ok(inside) if path.exists() => Path::new("test").join(inside).into(),
         _ => text.into(),
     }

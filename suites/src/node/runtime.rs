@@ -1,8 +1,8 @@
 //! The runtime that runs Node's tests.
 //!
-//! A runtime's host file says how it is started, what becomes of the flags of tests, and what it lacks;
-//! `conf/hosts/node-tests/node.toml` describes the keys. The rest it says about itself, to one
-//! command instead of the five of Node's runner.
+//! A runtime's host file specifies how to invoke it, how to translate the flags of tests, and which
+//! features it lacks; `conf/hosts/node-tests/node.toml` documents the keys. Everything else is
+//! probed from the binary, with one command where Node's runner uses five.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -18,7 +18,8 @@ use crate::kit::error::{HostError, ListError};
 use crate::kit::options::Listings;
 use crate::syntax::glob::Glob;
 
-/// The built-in host files. The first is for shells of unknown names, which are taken for forks of Node.
+/// The built-in host files. The first also applies to shells with unknown names, which are treated
+/// as forks of Node.
 const KINDS: [(&str, &str); 3] = [
     (
         "node",
@@ -38,39 +39,40 @@ const KINDS: [(&str, &str); 3] = [
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Runtime {
-    /// Whether it is a build of Node: its version is compared with the tree's, it gets the error reporter, and it has
-    /// Node's known issues.
+    /// Whether this is a build of Node. If so, its version is compared with the checkout's, the
+    /// error reporter is enabled, and Node's known issues apply.
     pub(super) is_node: bool,
-    /// The words before the flags of a test.
+    /// The arguments that precede a test's flags.
     args: Vec<String>,
-    /// The words instead of these for a test that uses `node:test`.
+    /// Replaces `args` for tests that use `node:test`.
     test_args: Option<Vec<String>>,
-    /// The words before a script that is given as text.
+    /// The arguments that precede an inline script.
     pub(super) eval: Vec<String>,
-    /// Variables for all commands.
+    /// Environment variables for all commands.
     pub(super) env: BTreeMap<String, String>,
     flags: Vec<FlagRule>,
-    left_out: Vec<RuntimeLack>,
+    skip: Vec<SkipRule>,
 }
 
-/// What becomes of some flags. Without one of the other keys, they are passed on.
+/// How to translate a set of flags. If none of the other keys is set, the flags are passed through.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct FlagRule {
     names: Vec<String>,
-    /// The flags are left out.
+    /// Drop the flags.
     #[serde(default)]
     drop: bool,
-    /// The flags become one argument: this text, then the flags with commas between them.
+    /// Join the flags into one argument: this prefix, then the flags separated by commas.
     joined: Option<String>,
-    /// The flags are appended to this variable.
+    /// Append the flags to this environment variable.
     variable: Option<String>,
 }
 
-/// Tests that a runtime cannot run: those with any of the flags, texts in their source, or suites.
+/// Tests that a runtime cannot run: those that use any of `flags`, contain any of `mentions` in
+/// their source, or belong to any of `suites`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RuntimeLack {
+struct SkipRule {
     #[serde(default)]
     flags: Vec<String>,
     #[serde(default)]
@@ -80,12 +82,12 @@ struct RuntimeLack {
     reason: String,
 }
 
-/// Returns the name of a flag as host files spell it: without its value, and with `-` for `_`.
+/// Normalises a flag to its spelling in host files: without its value, and with `-` instead of `_`.
 fn flag_name(flag: &str) -> String {
     flag.split('=').next().unwrap_or(flag).replace('_', "-")
 }
 
-/// Whether a flag is one of `names`, which are globs.
+/// Whether a flag matches any of the globs in `names`.
 fn is_among(flag: &str, names: &[String]) -> bool {
     let name = flag_name(flag);
     names.iter().any(|known| {
@@ -103,7 +105,8 @@ impl Runtime {
         KINDS.iter().any(|(kind, _)| *kind == name)
     }
 
-    /// Returns the runtime that `--host` names, or else the one whose name begins the name of the shell's file.
+    /// Returns the runtime specified by `--host`, or else the one whose name is a prefix of the
+    /// shell's file name.
     pub(super) fn choose(host: Option<&str>, shell: &Path) -> Result<Self, HostError> {
         let file_name = shell
             .file_name()
@@ -137,7 +140,7 @@ impl Runtime {
     /// Parses the text of a host file.
     ///
     /// # Errors
-    /// Invalid TOML, an unknown key, or a rule for flags that says two things.
+    /// Invalid TOML, an unknown key, or a flag rule with more than one action.
     pub fn parse(file: &str, text: &str) -> Result<Self, HostError> {
         let invalid = |detail: String| HostError::Content {
             file: file.into(),
@@ -145,39 +148,40 @@ impl Runtime {
         };
         let runtime: Self =
             toml::from_str(text).map_err(|error| invalid(error.to_string().trim_end().into()))?;
-        let says = |rule: &FlagRule| {
+        let actions = |rule: &FlagRule| {
             u8::from(rule.drop)
                 + u8::from(rule.joined.is_some())
                 + u8::from(rule.variable.is_some())
         };
-        match runtime.flags.iter().find(|rule| says(rule) > 1) {
+        match runtime.flags.iter().find(|rule| actions(rule) > 1) {
             Some(rule) => Err(invalid(format!(
-                "the flags {} need only one of drop, joined and variable",
+                "the rule for {} may set only one of drop, joined and variable",
                 rule.names.join(" ")
             ))),
             None => Ok(runtime),
         }
     }
 
-    /// Whether there are tests that it cannot run.
-    pub(super) fn lacks_anything(&self) -> bool {
-        !self.left_out.is_empty()
+    /// Whether there are tests that this runtime cannot run.
+    pub(super) fn has_skip_rules(&self) -> bool {
+        !self.skip.is_empty()
     }
 
-    /// Returns why it cannot run a test, if it cannot.
-    pub(super) fn lack(&self, suite: &str, flags: &[String], source: &str) -> Option<&str> {
-        let applies = |lack: &&RuntimeLack| {
-            lack.suites.iter().any(|name| name == suite)
-                || flags.iter().any(|flag| is_among(flag, &lack.flags))
-                || lack.mentions.iter().any(|text| source.contains(text))
+    /// Returns the reason why this runtime cannot run a test, if any.
+    pub(super) fn skip_reason(&self, suite: &str, flags: &[String], source: &str) -> Option<&str> {
+        let applies = |rule: &&SkipRule| {
+            rule.suites.iter().any(|name| name == suite)
+                || flags.iter().any(|flag| is_among(flag, &rule.flags))
+                || rule.mentions.iter().any(|text| source.contains(text))
         };
-        self.left_out
+        self.skip
             .iter()
             .find(applies)
-            .map(|lack| lack.reason.as_str())
+            .map(|rule| rule.reason.as_str())
     }
 
-    /// Returns the arguments for a test with these flags, and adds to `env` those that go into variables.
+    /// Returns the arguments for a test with these flags. Flags that map to environment variables
+    /// are added to `env` instead.
     pub(super) fn args(
         &self,
         flags: &[String],
@@ -192,10 +196,12 @@ impl Runtime {
         let mut rule = None;
         for flag in flags {
             let mut flag = flag.clone();
-            // Any other word is the value of the flag before it.
+            // An argument without a leading dash is the value of the preceding flag, and shares its
+            // rule.
             if flag.starts_with('-') {
                 rule = self.flags.iter().find(|rule| is_among(&flag, &rule.names));
-                // Only Node and V8 take `_` for `-`, so another runtime gets the spelling of its rule.
+                // Only Node and V8 accept `_` for `-`, so other runtimes need the normalised
+                // spelling.
                 if rule.is_some() {
                     let name = flag_name(&flag);
                     flag.replace_range(..name.len(), &name);
@@ -231,20 +237,20 @@ const SCRIPT: &str = "const p = process, v = (p.config || {}).variables || {}, f
     console.log(JSON.stringify({ arch: p.arch, version: p.versions.node, openssl: p.versions.openssl, \
     inspector: f.inspector !== false, ffi: v.node_use_ffi !== false, asan: v.asan == 1, \
     pointer_compression: v.v8_enable_pointer_compression == 1 }))";
-/// The variables of the caller that Node's runner keeps from the binary.
+/// The inherited environment variables that Node's runner unsets for the binary.
 pub const UNSET: [&str; 3] = ["NODE_OPTIONS", "NODE_PATH", "NODE_REPL_EXTERNAL_MODULE"];
 
-/// Why nothing is known about a runtime.
+/// Why probing a runtime failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ProbeError {
     #[error(transparent)]
     NotStarted(#[from] ListError),
-    /// How it ended, and what it printed instead.
+    /// How the process exited, and what it printed instead of the facts.
     #[error("{0}")]
     NoAnswer(String),
 }
 
-/// What a runtime says about itself.
+/// What a runtime reports about its build.
 #[derive(Clone, Debug, Deserialize)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -253,17 +259,17 @@ pub enum ProbeError {
 pub struct BinaryFacts {
     /// The runtime's `process.arch`.
     pub arch: String,
-    /// The version of Node that it is or imitates.
+    /// The Node version that the runtime is or emulates.
     pub version: Option<String>,
-    /// The version of its OpenSSL; `None` if it was built without crypto.
+    /// The OpenSSL version, or `None` if the runtime was built without crypto.
     pub openssl: Option<String>,
-    /// Whether it has the inspector.
+    /// Whether the inspector is available.
     pub inspector: bool,
-    /// Whether it has `node:ffi`.
+    /// Whether `node:ffi` is available.
     pub ffi: bool,
-    /// Whether it was built with AddressSanitizer.
+    /// Whether the runtime was built with AddressSanitizer.
     pub asan: bool,
-    /// Whether its V8 compresses pointers.
+    /// Whether V8's pointer compression is enabled.
     pub pointer_compression: bool,
 }
 
@@ -281,12 +287,16 @@ impl BinaryFacts {
         }
     }
 
-    /// Runs the binary.
+    /// Probes the binary by running a script in it.
     ///
     /// # Errors
     ///
-    /// The binary does not start, or gives no answer.
-    pub fn ask(binary: &Path, runtime: &Runtime, listings: &Listings) -> Result<Self, ProbeError> {
+    /// The binary cannot be spawned, or does not print the facts.
+    pub fn probe(
+        binary: &Path,
+        runtime: &Runtime,
+        listings: &Listings,
+    ) -> Result<Self, ProbeError> {
         let words = runtime
             .eval
             .iter()
@@ -315,7 +325,7 @@ impl BinaryFacts {
             let how = match (timed_out, exit.success()) {
                 (true, _) => format!("it did not finish {limit}"),
                 (false, true) => "it printed no answer".into(),
-                (false, false) => format!("it ended with {exit}"),
+                (false, false) => format!("it {}", exit.verb_phrase()),
             };
             let printed = untrusted_lines([stdout, stderr].concat(), LONG);
             ProbeError::NoAnswer(
@@ -326,8 +336,9 @@ impl BinaryFacts {
         })
     }
 
-    /// Whether the binary would refuse one of these flags. Node's runner then passes none, and the test skips itself.
-    pub fn refuses(&self, flags: &[String]) -> bool {
+    /// Whether the binary would reject any of these flags. Node's runner then passes no flags, and
+    /// the test skips itself.
+    pub fn rejects_flags(&self, flags: &[String]) -> bool {
         let needs_crypto = |flag: &str| {
             let name = flag
                 .strip_prefix("--no-")
@@ -397,7 +408,7 @@ mod tests {
         assert_eq!(Runtime::default().args(&flags, true, &mut env), flags);
     }
 
-    /// Bun ignores `--expose_gc` in silence.
+    /// Bun silently ignores `--expose_gc`.
     #[test]
     fn a_flag_is_passed_on_in_the_spelling_of_its_rule() {
         let bun = Runtime::choose(Some("bun"), Path::new("x")).unwrap();
@@ -413,11 +424,11 @@ mod tests {
     fn a_host_says_what_it_lacks_and_mistakes_in_its_file_are_errors() {
         let host = Runtime::parse(
             "f",
-            "[[left-out]]\nflags = ['--expose-*']\nsuites = ['s']\nreason = 'no'",
+            "[[skip]]\nflags = ['--expose-*']\nsuites = ['s']\nreason = 'no'",
         )
         .unwrap();
         let lacks = [("t", "--expose_gc"), ("s", ""), ("t", "--x")]
-            .map(|(suite, it)| host.lack(suite, &words(it), ""));
+            .map(|(suite, it)| host.skip_reason(suite, &words(it), ""));
         assert_eq!(lacks, [Some("no"), Some("no"), None]);
         assert!(
             Runtime::parse("f", "arg = []")

@@ -1,4 +1,5 @@
-//! What a tree's own runner does, as far as versions of Node differ. A tree without it gets the newest rules.
+//! Detects the behaviour of the upstream runner where it differs between versions of Node. A
+//! checkout without the runner uses the newest rules.
 
 use super::tree::{RUNNER, TESTPY};
 use flotilla_os::ReadRoot;
@@ -10,39 +11,40 @@ use crate::kit::error::OpenError;
 const IGNORED_SUITES: &str = "addons benchmark doctool embedding ffi internet js-native-api node-api pummel sqlite \
                               system-ca tick-processor v8-updates";
 
-/// Which tests get the reporter that prints only the failures of `node:test`.
+/// Which tests use the reporter that prints only the failures of `node:test`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorReporter {
-    /// None (Node 18 and 20).
+    /// No tests (Node 18 and 20).
     Never,
-    /// All, after `--node-args` (Node 22).
+    /// All tests. The reporter's flags follow `--node-args` (Node 22).
     Always,
-    /// Those whose source names `node:test`, before `--node-args` (Node 24).
+    /// Tests whose source mentions `node:test`. The reporter's flags precede `--node-args` (Node
+    /// 24).
     WhereUsed,
 }
 
 /// The rules of `tools/test.py` and `test/testpy/__init__.py` that differ between versions.
 #[derive(Clone, Debug)]
-pub struct OwnRunner {
+pub struct UpstreamRules {
     /// The suites that run only if they are selected.
     pub ignored_suites: Vec<String>,
-    /// The variables that all tests get.
+    /// The environment variables set for all tests.
     pub env: Vec<(&'static str, &'static str)>,
-    /// Whether `$asan` comes from the caller's variable ASAN instead of the binary.
-    pub asan_by_variable: bool,
+    /// Whether `$asan` is taken from the `ASAN` environment variable instead of the binary.
+    pub asan_from_env: bool,
     /// The flag that makes V8 optimize all functions.
     pub always_optimize: &'static str,
-    /// Which tests get the error reporter.
+    /// Which tests use the error reporter.
     pub error_reporter: ErrorReporter,
-    /// Whether `// Env:` counts.
+    /// Whether `// Env:` is supported.
     pub reads_env: bool,
-    /// Whether `// RLIMIT_AS:` counts.
+    /// Whether `// RLIMIT_AS:` is supported.
     pub reads_address_space: bool,
-    /// Whether the tests of addons run in parallel.
+    /// Whether addon tests run in parallel.
     pub parallel_addons: bool,
 }
 
-impl OwnRunner {
+impl UpstreamRules {
     /// Reads the tree's scripts.
     ///
     /// # Errors
@@ -86,7 +88,7 @@ impl OwnRunner {
                 .into_iter()
                 .filter_map(|(is_set, variable)| is_set.then_some(variable))
                 .collect(),
-            asan_by_variable: !has("process.config.variables.asan", true),
+            asan_from_env: !has("process.config.variables.asan", true),
             always_optimize: if has("\"--always-opt\"", false) {
                 "--always-opt"
             } else {
@@ -132,7 +134,7 @@ mod tests {
     fn the_text_of_the_scripts_decides_and_without_them_the_newest_rules_hold() {
         let runner =
             "os.environ['NODE_OPTIONS'] = ''\nIGNORED_SUITES = [\n  'a',  # why\n  \"b-c\"\n]\n";
-        let old = OwnRunner::from_scripts(Some(runner), "");
+        let old = UpstreamRules::from_scripts(Some(runner), "");
         assert_eq!(
             (old.ignored_suites, old.env),
             (
@@ -140,12 +142,10 @@ mod tests {
                 vec![("NODE_OPTIONS", "")]
             )
         );
-        assert!(
-            old.asan_by_variable && !old.reads_env && old.error_reporter == ErrorReporter::Never
-        );
+        assert!(old.asan_from_env && !old.reads_env && old.error_reporter == ErrorReporter::Never);
 
         let testpy = "NODE_TEST_PATTERN\nclass Parallel:\n t.parallel = True\nclass AddonTestConfiguration:\n";
-        let new = OwnRunner::from_scripts(None, testpy);
+        let new = UpstreamRules::from_scripts(None, testpy);
         assert!(
             new.ignored_suites.contains(&"sqlite".to_owned())
                 && new.env.len() == 2
@@ -153,7 +153,8 @@ mod tests {
         );
         assert_eq!(new.error_reporter, ErrorReporter::WhereUsed);
         assert!(
-            OwnRunner::from_scripts(None, &format!("{testpy} t.parallel = True\n")).parallel_addons
+            UpstreamRules::from_scripts(None, &format!("{testpy} t.parallel = True\n"))
+                .parallel_addons
         );
     }
 }

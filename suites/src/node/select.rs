@@ -1,4 +1,5 @@
-//! Subsystems and regular expressions on the command line (Node 24 `tools/test.py`: `ArgsToTestPaths`).
+//! Subsystems and regular expressions on the command line (Node 24 `tools/test.py`:
+//! `ArgsToTestPaths`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,11 +14,11 @@ use super::tree::TESTCFG;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kit::error::{OpenError, ReadError};
 
-/// Checks one of TESTS. Returns a warning for an entry of `test/` that is not a suite: the Makefile names such entries
-/// (`test/*`), and `tools/test.py` ignores them.
+/// Validates a TESTS argument. Returns a warning for an entry of `test/` that is not a suite: the
+/// Makefile passes such entries (`test/*`), and `tools/test.py` ignores them.
 ///
 /// # Errors
-/// The text starts with the name of a suite, and goes on with an invalid regular expression.
+/// The argument is a suite name followed by an invalid regular expression.
 pub fn check(
     text: &str,
     test_root: &ReadRoot,
@@ -44,7 +45,7 @@ pub fn check(
     .then(|| format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")))
 }
 
-/// Returns the test or the subsystem that a word may have been meant to select.
+/// Suggests the test or subsystem that an unmatched argument may have been meant to select.
 pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option<String> {
     let mut subsystems = BTreeSet::new();
     for suite in suites {
@@ -62,7 +63,7 @@ pub fn suggestion(word: &str, test_root: &ReadRoot, suites: &[String]) -> Option
     nearest(word, subsystems.iter().map(String::as_str)).map(String::from)
 }
 
-/// Whether a text names a file or directory in `test/` that is not a suite.
+/// Whether `text` refers to a file or directory in `test/` that is not a suite.
 fn is_other_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
     let name = text
         .strip_prefix("test/")
@@ -72,7 +73,8 @@ fn is_other_entry(text: &str, test_root: &ReadRoot, suites: &[String]) -> bool {
     is_name && !suites.iter().any(|suite| suite == name) && test_root.join(name).exists()
 }
 
-/// Whether a path in `test/` names something directly in a suite that cannot be a test, as `test/parallel/*` does.
+/// Whether a path in `test/` refers to a direct child of a suite that cannot be a test. Expanding
+/// `test/parallel/*` produces such paths.
 fn is_other_file(path: &str, test_root: &ReadRoot) -> bool {
     let Some((_, name)) = path.split_once('/').filter(|(_, name)| !name.contains('/')) else {
         return false;
@@ -83,7 +85,8 @@ fn is_other_file(path: &str, test_root: &ReadRoot) -> bool {
     name == "__pycache__" || !is_of_test && test_root.join(path).is_file()
 }
 
-/// Lists a suite. For one that is refused these are its likely tests, so that the run says what it lacks.
+/// Lists a suite. For a rejected suite, returns its likely tests, so that the run can report what
+/// is missing.
 fn tests(test_root: &ReadRoot, suite: &str) -> Result<Vec<NodeTest>, ReadError> {
     let dir = test_root.at(suite);
     find(
@@ -92,14 +95,16 @@ fn tests(test_root: &ReadRoot, suite: &str) -> Result<Vec<NodeTest>, ReadError> 
     )
 }
 
-/// Returns the selectors for a subsystem such as `fs`, or for a path with patterns. `None` for any other text, and if no
-/// test matches: the rules of all trees then apply, with their suggestions. `is_asked` says of a suite whether only the
-/// tree's own runner can list it.
+/// Returns the selectors for a subsystem such as `fs`, or for a path with patterns.
+///
+/// Returns `None` for any other argument, or if no test matches. The generic selection rules and
+/// their suggestions then apply. `is_listed_upstream` reports whether only the upstream runner can
+/// list a suite.
 pub fn selectors(
     text: &str,
     test_root: &ReadRoot,
     suites: &[String],
-    is_asked: &dyn Fn(&str) -> bool,
+    is_listed_upstream: &dyn Fn(&str) -> bool,
 ) -> Option<Vec<Selector>> {
     if text
         .strip_prefix("test/")
@@ -107,7 +112,7 @@ pub fn selectors(
     {
         return Some(Vec::new());
     }
-    matching(text, test_root, suites, is_asked)
+    matching(text, test_root, suites, is_listed_upstream)
         .or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
 }
 
@@ -115,12 +120,12 @@ fn matching(
     text: &str,
     test_root: &ReadRoot,
     suites: &[String],
-    is_asked: &dyn Fn(&str) -> bool,
+    is_listed_upstream: &dyn Fn(&str) -> bool,
 ) -> Option<Vec<Selector>> {
     let is_subsystem = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
         && !suites.iter().any(|it| it == text);
     let whole = text.strip_prefix("test/").unwrap_or(text);
-    // The name of a test may end in an extension itself: Node 18 has a file `...-encrypted.js.js`.
+    // A test's name may itself end in an extension: Node 18 has a file `...-encrypted.js.js`.
     let path = if test_root.join(format!("{whole}.js")).is_file() {
         whole
     } else {
@@ -145,13 +150,14 @@ fn matching(
             pattern,
             origin: Origin::Pattern,
         };
-        if pattern.takes_whole_suites() {
+        if pattern.matches_whole_suites() {
             selectors.push(selector(Pattern::All));
             continue;
         }
-        if is_asked(suite) {
+        if is_listed_upstream(suite) {
             selectors.push(selector(Pattern::Components(Arc::clone(&pattern))));
-            // The name of a test that a program has listed may have any character, as in `a.any.html?variant`.
+            // Test names generated by a program may contain any character, as in
+            // `a.any.html?variant`, so also try the argument as a literal name.
             let name = whole
                 .strip_prefix(suite.as_str())
                 .and_then(|it| it.strip_prefix('/'));
@@ -167,7 +173,7 @@ fn matching(
                     .filter(|test| !test.is_module_sibling && pattern.matches_name(test.name()));
                 selectors.extend(matching.map(|test| selector(Pattern::Exact(test.name().into()))));
             }
-            // Opening it reports the error.
+            // The error is reported when the suite is opened.
             Err(_) => selectors.push(selector(Pattern::All)),
         }
     }

@@ -1,7 +1,7 @@
 //! Node's status files, and how their rules apply to the tests of a suite (Node 18 `tools/test.py`:
 //! `ReadConfigurationInto`, `ClassifyTests`).
 //!
-//! A line is `[CONDITION]`, `RULE: VALUE`, `def NAME = VALUE` or `prefix PATH`. A `#` begins a
+//! A line is `[CONDITION]`, `RULE: VALUE`, `def NAME = VALUE` or `prefix PATH`. A `#` starts a
 //! comment anywhere.
 
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use crate::syntax::python::{Diagnostic, Problem};
 pub struct NodeStatus {
     path: PathBuf,
     text: String,
-    /// Each with its text.
+    /// The section conditions, each with its source text.
     conditions: Vec<(String, StatusExpr)>,
     rules: Vec<NodeRule>,
     definitions: Vec<(String, StatusExpr)>,
@@ -31,16 +31,16 @@ pub struct NodeStatus {
 pub struct NodeRule {
     /// The rule as written, without the prefix.
     pub text: String,
-    /// The tests that it is about.
+    /// The tests that the rule applies to.
     pub pattern: PathPattern,
-    /// The rule's line, from 1.
+    /// The rule's line number, starting at 1.
     pub line: usize,
     /// The index of its section's condition; `None` before the first section.
     section: Option<usize>,
     value: StatusExpr,
 }
 
-/// A rule of a section that holds.
+/// A rule in a section whose condition is true.
 #[derive(Debug)]
 pub struct ActiveRule<'a> {
     /// The rule.
@@ -125,10 +125,11 @@ impl NodeStatus {
         Ok(())
     }
 
-    /// Returns the rules of all files whose sections hold with these variables. Definitions count in all files.
+    /// Returns the rules, from all files, whose section conditions are true for these variables.
+    /// Definitions are visible across files.
     ///
     /// # Errors
-    /// A definition uses itself.
+    /// A definition is recursive.
     pub fn active<'a>(
         files: &'a [Self],
         variables: &[(&str, &str)],
@@ -172,26 +173,28 @@ impl NodeStatus {
     }
 }
 
-/// The words of Node's status files.
+/// The outcomes that Node's status files may use.
 const WORDS: [&str; 8] = [
     "PASS", "FAIL", "OKAY", "CRASH", "TIMEOUT", "SKIP", "SLOW", "FLAKY",
 ];
 
-/// The tests of a suite, sorted by name, with its name and the path of its own status file.
+/// A suite to apply rules to: its name, the path of its status file, and its tests sorted by name.
 #[derive(Clone, Copy)]
-pub struct RuledSuite<'a> {
+pub struct RuleTarget<'a> {
     /// The suite's name.
     pub name: &'a str,
     /// The suite's status file, relative to the root.
     pub file: &'a Path,
     /// The suite's tests.
     pub tests: &'a [NodeTest],
-    /// Whether rules may name a test by its file, as they must for the message suite in Node's own runner.
-    pub by_file_too: bool,
+    /// Whether rules may refer to a test by file name, which the upstream runner requires for the
+    /// message suite.
+    pub allow_file_names: bool,
 }
 
-impl RuledSuite<'_> {
-    /// Returns the expectations of the suite, and warnings about unknown words. `known_flaky` are full names.
+impl RuleTarget<'_> {
+    /// Returns the suite's expectations, and warnings about unknown outcomes. `known_flaky`
+    /// contains full test names.
     pub fn status(
         self,
         rules: &[ActiveRule<'_>],
@@ -207,11 +210,11 @@ impl RuledSuite<'_> {
         } in rules
         {
             // Every rule of every status file is matched against every suite, and rules are regular
-            // expressions. To keep that quick, a binary search finds the tests whose names begin
-            // with the rule's fixed start, and only those are matched.
-            let is_about = rule.pattern.matches_suite(self.name);
-            let start = rule.pattern.start_of_name();
-            let stem = if self.by_file_too {
+            // expressions. To keep that fast, a binary search finds the tests whose names start
+            // with the rule's literal prefix, and only those are matched.
+            let matches_suite = rule.pattern.matches_suite(self.name);
+            let start = rule.pattern.name_prefix();
+            let stem = if self.allow_file_names {
                 start.split('.').next().unwrap_or(start)
             } else {
                 start
@@ -219,14 +222,14 @@ impl RuledSuite<'_> {
             let from = &self.tests[self.tests.partition_point(|test| test.name() < stem)..];
             let matches = |test: &&NodeTest| {
                 rule.pattern.matches_name(test.name())
-                    || self.by_file_too && rule.pattern.matches_name(&test.file)
+                    || self.allow_file_names && rule.pattern.matches_name(&test.file)
             };
             let candidates = from
                 .iter()
-                .take_while(|test| is_about && test.name().starts_with(stem));
+                .take_while(|test| matches_suite && test.name().starts_with(stem));
             let names: Vec<&str> = candidates.filter(matches).map(NodeTest::name).collect();
             if names.is_empty() {
-                if is_about || *file == self.file {
+                if matches_suite || *file == self.file {
                     status
                         .warnings
                         .push(matches_nothing(file, rule.line, &rule.text, condition));

@@ -14,16 +14,16 @@ use super::testcfg::{NodeTest, SuiteClass, Testcfg};
 use crate::files::entries;
 use crate::files::select::NameFilter;
 use crate::kind::{
-    Bound, CaseContext, Engine, FileError, Needs, OwnTest, PreparedTest, Scoring, Source,
-    SuiteInfo, SuiteKind, TestError, TestFile, TestKey, TestRef, VariantChoice,
+    CaseContext, Engine, FileError, LocalOnly, Needs, PreparedTest, Scoring, Source, SuiteInfo,
+    SuiteKind, TestError, TestFile, TestKey, TestRef, UpstreamTest, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::NodeOptions;
 use crate::kit::place::Place;
 
-/// The files of V8 that tests of Node 18 to 25 read: `parallel/test-icu-minimum-version` and
+/// The V8 files that tests in Node 18 to 25 read: `parallel/test-icu-minimum-version` and
 /// `js-native-api/test_general/testInstanceOf`.
-const READ_OF_V8: [&str; 3] = [
+const V8_FILES: [&str; 3] = [
     "deps/v8/src/objects/intl-objects.h",
     "deps/v8/test/mjsunit/instanceof.js",
     "deps/v8/test/mjsunit/instanceof-2.js",
@@ -32,17 +32,17 @@ const READ_OF_V8: [&str; 3] = [
 /// One of Node's suites.
 #[derive(Debug)]
 pub struct NodeSuite {
-    /// What all suites share.
+    /// The state shared by all suites.
     pub checkout: Arc<NodeCheckout>,
     /// The suite's name.
     pub name: String,
     /// The suite's directory.
     pub dir: Place,
-    /// What its `testcfg.py` says.
+    /// The parsed `testcfg.py`.
     pub config: Testcfg,
     /// The suite's tests; a [`TestKey`] is an index into them.
     pub tests: Vec<NodeTest>,
-    /// Whether only one of them may run at a time.
+    /// Whether the tests must run one at a time.
     pub serial: bool,
 }
 
@@ -52,7 +52,7 @@ impl NodeSuite {
         self.tests.get(usize::try_from(key.0).ok()?)
     }
 
-    /// Whether its tests talk to other machines.
+    /// Whether the suite's tests need network access.
     pub fn needs_network(&self) -> bool {
         self.config.section == "internet"
     }
@@ -63,12 +63,13 @@ pub fn is_serial(class: SuiteClass, checkout: &NodeCheckout) -> bool {
     match class {
         SuiteClass::Parallel | SuiteClass::Message | SuiteClass::Terminal => false,
         SuiteClass::Simple | SuiteClass::Abort | SuiteClass::WasmAllocation => true,
-        SuiteClass::Addon => !checkout.own.parallel_addons,
+        SuiteClass::Addon => !checkout.upstream.parallel_addons,
         SuiteClass::SingleExecutable => !has_room_for_copies(checkout).unwrap_or(false),
     }
 }
 
-/// Whether the disk of temporary files holds three copies of the binary for each processor (Node 22 `sea/testcfg.py`).
+/// Whether the temporary directory has room for three copies of the binary per processor (Node 22
+/// `sea/testcfg.py`).
 fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Option<bool> {
     let Program::Shell(binary) = program else {
         return None;
@@ -94,9 +95,9 @@ impl SuiteKind for Arc<NodeSuite> {
             is_serial: self.serial,
             keeps_lang: true,
             skipped: lacks_terminal.then_some("Windows has no pseudo-terminals for tests"),
-            sources_choose: self.checkout.runtime.lacks_anything()
+            instances_depend_on_source: self.checkout.runtime.has_skip_rules()
                 || !options.node.skipped_texts().is_empty(),
-            // Node's runner has no limit, and other runtimes fail many of these tests.
+            // Node's runner has no failure limit, and other runtimes fail many of these tests.
             allows_many_failures: true,
             scoring: options.node_context.by_module.then_some(Scoring::ByModule),
             ..SuiteInfo::default()
@@ -105,7 +106,7 @@ impl SuiteKind for Arc<NodeSuite> {
 
     fn file(&self, key: TestKey) -> Option<TestFile<'_>> {
         let test = self.test(key)?;
-        // The module follows the script of its name.
+        // A module sibling sorts directly after the script with the same name.
         let next = self.test(TestKey(key.0.saturating_add(1)));
         Some(TestFile {
             path: &test.file,
@@ -141,33 +142,38 @@ impl SuiteKind for Arc<NodeSuite> {
         )?))
     }
 
-    fn can_follow(&self, own: &OwnTest) -> bool {
-        case::can_follow(self, own)
+    fn supports_upstream(&self, own: &UpstreamTest) -> bool {
+        case::supports_upstream(self, own)
     }
 
-    fn follow(&self, own: &OwnTest, context: CaseContext<'_>) -> Result<TestCase, TestError> {
-        case::follow(self, own, context)
+    fn case_from_upstream(
+        &self,
+        own: &UpstreamTest,
+        context: CaseContext<'_>,
+    ) -> Result<TestCase, TestError> {
+        case::case_from_upstream(self, own, context)
     }
 
-    /// Returns what another machine needs: tests read files all over the tree, except for the build and most of V8.
+    /// Returns the files that a remote machine needs. Tests read files from all over the checkout,
+    /// except for the build directory and most of V8.
     ///
     /// # Errors
     /// The tests can run only on this machine.
-    fn needs(&self, _: &str, _: &NameFilter) -> Result<Needs, Bound> {
+    fn needs(&self, _: &str, _: &NameFilter) -> Result<Needs, LocalOnly> {
         let NodeCheckout {
             run,
             program,
-            around,
+            special_command_parts,
             ..
         } = &*self.checkout;
         let root = run.root();
-        if !around[0].is_empty() {
-            return Err(Bound::SpecialCommand);
+        if !special_command_parts[0].is_empty() {
+            return Err(LocalOnly::SpecialCommand);
         }
         if self.needs_network() {
-            return Err(Bound::Network(self.name.clone()));
+            return Err(LocalOnly::Network(self.name.clone()));
         }
-        let own = run.input_path(self.dir.path(), &self.name)?;
+        let suite_dir = run.input_path(self.dir.path(), &self.name)?;
         let below = |dir: &'static str| {
             let names = entries(root, dir)
                 .filter(|it| !it.path().is_symlink())
@@ -182,15 +188,15 @@ impl SuiteKind for Arc<NodeSuite> {
                 .any(|it| path == Path::new(it))
                 && !run.options.outdir.starts_with(path)
         };
-        let of_v8 = READ_OF_V8
+        let v8_files = V8_FILES
             .into_iter()
             .map(PathBuf::from)
             .filter(|path| root.join(path).is_file());
         let paths = below("")
             .chain(below("deps"))
             .filter(is_wanted)
-            .chain(of_v8)
-            .chain([own])
+            .chain(v8_files)
+            .chain([suite_dir])
             .collect();
         let engines = vec![Engine {
             program: program.clone(),
@@ -201,7 +207,7 @@ impl SuiteKind for Arc<NodeSuite> {
             paths,
             engines,
             native: self.config.class == SuiteClass::Addon,
-            rest: false,
+            may_read_whole_tree: false,
         })
     }
 }

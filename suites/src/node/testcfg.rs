@@ -1,15 +1,15 @@
 //! The kinds of Node's suites, and which files are tests in each (Node 18
-//! `test/testpy/__init__.py`: `Ls`). A `testcfg.py` is read, not executed.
+//! `test/testpy/__init__.py`: `Ls`). A `testcfg.py` is parsed, not executed.
 
 use flotilla_messages::hash::hash;
 use flotilla_os::ReadRoot;
 
 use crate::kit::error::ReadError;
 
-/// The kinds of suites, by the classes of Node's runner.
+/// The kinds of suites, named after the classes in Node's runner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SuiteClass {
-    /// Files `test-*.js` and `test-*.mjs`, which may run side by side.
+    /// Files `test-*.js` and `test-*.mjs`, which may run in parallel.
     Parallel,
     /// As `Parallel`, but one at a time.
     Simple,
@@ -27,33 +27,35 @@ pub enum SuiteClass {
     Terminal,
 }
 
-/// What a `testcfg.py` says.
+/// The configuration in a `testcfg.py`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Testcfg {
     /// The kind of the suite.
     pub class: SuiteClass,
-    /// The name of its status file without the extension. It also decides on the factor for time limits.
+    /// The name of the status file without its extension. Also determines the timeout factor.
     pub section: String,
-    /// Whether its tests must fail.
+    /// Whether the tests are expected to fail.
     pub negative: bool,
-    /// For suites with expected output: whether `// Env:` counts.
+    /// For suites with expected output: whether `// Env:` is supported.
     pub reads_env: bool,
-    /// False for a program that looks like a known one, but differs from all known versions of it.
+    /// Whether the file was fully recognised. This is false for a guess, and for a file that
+    /// resembles one of the known programs but matches none of its known versions.
     pub is_exact: bool,
 }
 
-/// Why a `testcfg.py` is of no use.
+/// Why a `testcfg.py` cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TestcfgError {
     #[error(transparent)]
     Read(#[from] std::io::Error),
     #[error("`{0}` is not understood")]
     Line(String),
-    #[error("it names no kind of suite")]
+    #[error("it does not specify a kind of suite")]
     NoKind,
 }
 
-/// The files that are programs: the kind, its last line, and the hashes of its [`code`] in Node 18 to 25.
+/// The `testcfg.py` files that contain real logic: the kind of suite, the file's last line, and the
+/// hashes of its [`code`] in Node 18 to 25.
 const PROGRAMS: [(SuiteClass, &str, &[u64]); 3] = [
     (
         SuiteClass::Message,
@@ -75,16 +77,17 @@ const SEARCH_PATH: &str = "sys.path.append(os.path.join(os.path.dirname(__file__
 const FUNCTION: &str = "def GetConfiguration(context, root):";
 
 impl Testcfg {
-    /// Reads the text of a `testcfg.py`.
+    /// Parses a `testcfg.py`.
     ///
     /// # Errors
-    /// The text is neither of the usual form nor one of the known programs.
+    /// The file has neither the usual form nor that of a known program.
     pub fn read(text: &str) -> Result<Self, TestcfgError> {
         let lines = code(text);
         Self::from_usual_form(&lines).or_else(|error| Self::from_program(&lines).ok_or(error))
     }
 
-    /// Returns the likeliest content of a file that is not understood. The tree's own runner has the last word on it.
+    /// Returns a best guess for a file that is not recognised. The upstream runner's listing takes
+    /// precedence.
     pub fn guess(suite: &str) -> Self {
         Self {
             class: SuiteClass::Simple,
@@ -95,7 +98,7 @@ impl Testcfg {
         }
     }
 
-    /// Reads the usual form. The error is the first line that differs from it.
+    /// Parses the usual form. The error contains the first line that deviates from it.
     fn from_usual_form(lines: &[String]) -> Result<Self, TestcfgError> {
         let differs = |line: &str| TestcfgError::Line(line.into());
         let is_module = |name: &str| ["sys", "os", "copy", "testpy"].contains(&name.trim());
@@ -107,10 +110,10 @@ impl Testcfg {
             .iter()
             .map(String::as_str)
             .skip_while(|line| is_import(line) || *line == SEARCH_PATH);
-        // The usual file imports `testpy`, and has one function that returns
+        // The usual file imports `testpy` and defines one function that returns
         // `testpy.KINDTestConfiguration(context, root, SECTION)`. A suite whose tests must fail
         // first copies the context and sets `expect_fail` in it. Any other line could change which
-        // tests run, so the file is not guessed at.
+        // tests run, so such a file is rejected.
         let (context, last, more) = match &rest.collect::<Vec<_>>()[..] {
             &[
                 FUNCTION,
@@ -164,7 +167,7 @@ impl Testcfg {
     }
 }
 
-/// Returns the lines without comments, indentation and blank lines, and with one kind of quotes.
+/// Returns the lines without comments, indentation and blank lines, and with quotes normalised.
 fn code(text: &str) -> Vec<String> {
     let lines = text
         .lines()
@@ -178,12 +181,12 @@ fn code(text: &str) -> Vec<String> {
 pub struct NodeTest {
     /// The test's file, relative to the suite's directory.
     pub file: String,
-    /// True for a module beside a script of the same name. Both are tests.
+    /// Whether this is an `.mjs` file beside a `.js` file with the same name. Both are tests.
     pub is_module_sibling: bool,
 }
 
 impl NodeTest {
-    /// Returns its name within the suite.
+    /// Returns the test's name within its suite.
     pub fn name(&self) -> &str {
         without_extension(&self.file)
     }
@@ -293,7 +296,7 @@ mod tests {
         }
         assert_eq!(
             Testcfg::read("").unwrap_err().to_string(),
-            "it names no kind of suite"
+            "it does not specify a kind of suite"
         );
     }
 

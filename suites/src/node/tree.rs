@@ -1,5 +1,5 @@
-//! The layout of a checkout of Node.js: recognises it, finds its version and its binary, and opens
-//! its suites.
+//! The layout of a Node.js checkout: recognises the checkout, finds its version and binary, and
+//! opens its suites.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -8,8 +8,8 @@ use flotilla_messages::{CrashRule, System};
 use flotilla_os::ReadRoot;
 
 use super::checkout::{NodeCheckout, testcfg};
-use super::script::OwnRunner;
-use super::status::RuledSuite;
+use super::script::UpstreamRules;
+use super::status::RuleTarget;
 use super::suite::{NodeSuite, is_serial};
 use super::testcfg::{SuiteClass, Testcfg, find, without_extension};
 use super::{own_listing, select};
@@ -18,8 +18,8 @@ use crate::files::known::KnownCode;
 use crate::files::names_in;
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{
-    Candidate, Conventions, DEFAULT, Layout, Loader, Opened, Opening, RunFacts, RunnerQuery,
-    TreeRules, Typed, UnknownCode,
+    Candidate, Conventions, DEFAULT, Layout, Loader, OpenContext, Opened, RunFacts, RunnerQuery,
+    TreeRules, TypedPath, UnknownCode,
 };
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Sharding};
@@ -28,11 +28,11 @@ use crate::plain;
 /// A Node.js checkout. Its suites are the directories that have a `testcfg.py`.
 #[derive(Debug)]
 pub struct NodeTree {
-    /// The facts that all layouts have.
+    /// The facts common to all layouts.
     pub run: Arc<RunFacts>,
-    /// The file of the tree's own runner that differs from those of the known versions, if any does.
+    /// A file of the upstream runner that matches no known version, if any.
     unknown_runner: Option<&'static str>,
-    /// Opened with the first suite.
+    /// Initialised when the first suite is opened.
     checkout: OnceLock<Arc<NodeCheckout>>,
 }
 
@@ -47,7 +47,7 @@ impl NodeTree {
         let tests = &run.options.tests;
         let runs_default = tests.is_empty() || tests.iter().any(|it| it == DEFAULT);
         if unknown_runner.is_some() && runs_default {
-            ask_for_default_suites(&mut run);
+            query_default_suites(&mut run);
         }
         Ok(Self {
             run: Arc::new(run),
@@ -60,8 +60,8 @@ impl NodeTree {
         self.run.root().at(&self.run.test_root)
     }
 
-    /// Whether the tree's own runner is asked for the tests of a suite.
-    fn is_asked(&self, suite: &str) -> bool {
+    /// Whether a suite's tests must be listed by the upstream runner.
+    fn is_listed_upstream(&self, suite: &str) -> bool {
         let is_exact = || testcfg(&self.test_root().at(suite)).is_ok_and(|config| config.is_exact);
         is_suite(&self.run.test_root.join(suite))
             && (self.unknown_runner.is_some()
@@ -76,7 +76,7 @@ impl NodeTree {
         Ok(self.checkout.get_or_init(|| opened))
     }
 
-    fn open(&self, Opening { name, dir, .. }: &Opening<'_>) -> Result<Opened, OpenError> {
+    fn open(&self, OpenContext { name, dir, .. }: &OpenContext<'_>) -> Result<Opened, OpenError> {
         let shown = self.run.relative(dir.path());
         let file = shown.join(TESTCFG);
         let config = testcfg(&self.run.root().at(dir.path()));
@@ -84,7 +84,7 @@ impl NodeTree {
         let unreadable = config.as_ref().err().map(ToString::to_string);
         let has_runner = self.run.root().join(RUNNER).is_file();
         if !has_runner && let Some(reason) = &unreadable {
-            let refused = format!("the suite {name} is refused: {}: {reason}", file.display());
+            let refused = format!("the suite {name} is rejected: {}: {reason}", file.display());
             return Ok(Opened {
                 refused: Some(refused),
                 ..Opened::default()
@@ -93,7 +93,8 @@ impl NodeTree {
         let config = config.unwrap_or_else(|_| Testcfg::guess(name));
         let mut warnings = Vec::new();
         let checkout = Arc::clone(self.checkout(&mut warnings)?);
-        // The runner can say how tests start, but not how their output is judged.
+        // The upstream runner can report how tests are started, but not how their output is judged,
+        // so warn if an unrecognised `testcfg.py` may define its own output check.
         let may_judge = || {
             self.run
                 .root()
@@ -107,7 +108,7 @@ impl NodeTree {
                 "rules"
             };
             warnings.push(format!(
-                "{} differs from those of Node 18 to 25, whose {rules} apply",
+                "{} differs from the versions in Node 18 to 25; using their {rules}",
                 file.display()
             ));
         }
@@ -117,13 +118,13 @@ impl NodeTree {
             self.unknown_runner.map(PathBuf::from)
         };
         let tests = find(&self.run.root().at(dir.path()), config.class)?;
-        let ruled = RuledSuite {
+        let target = RuleTarget {
             name,
             file: &shown.join(format!("{}.status", config.section)),
             tests: &tests,
-            by_file_too: config.class == SuiteClass::Message,
+            allow_file_names: config.class == SuiteClass::Message,
         };
-        let (status, unknown_words) = ruled.status(
+        let (status, unknown_words) = target.status(
             &checkout.rules()?,
             &self.run.options.node_context.known_flaky,
         );
@@ -146,27 +147,27 @@ impl NodeTree {
         })
     }
 
-    /// Returns the question that makes `tools/test.py` list the selected tests.
+    /// Returns the query that makes `tools/test.py` list the selected tests.
     pub fn query(&self) -> RunnerQuery {
         own_listing::query(&self.run)
     }
 
-    /// Returns the question whose answer takes the place of our own reading of some suites.
-    pub fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+    /// Returns the query whose result replaces our own listing of the suites of `selectors`.
+    pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
         if !own_listing::is_built(&self.run) {
-            return Err("that takes a binary of Node");
+            return Err("that requires a Node binary");
         }
         if self.checkout.get().is_some_and(|it| !it.runtime.is_node) {
-            return Err("it knows no runtime but Node");
+            return Err("it supports only Node");
         }
-        Ok(own_listing::question(&self.run, selectors))
+        Ok(own_listing::listing_query(&self.run, selectors))
     }
 }
 
 impl Loader for NodeTree {
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
         select::selectors(text, &self.test_root(), suites, &|suite| {
-            self.is_asked(suite)
+            self.is_listed_upstream(suite)
         })
     }
 
@@ -182,8 +183,13 @@ impl Loader for NodeTree {
         is_suite(dir)
     }
 
-    fn pattern(&self, _: &Path, _: &str, Typed { path, inside, .. }: Typed<'_>) -> Option<Pattern> {
-        // The files beside a test with expected output stand for it.
+    fn pattern(
+        &self,
+        _: &Path,
+        _: &str,
+        TypedPath { path, inside, .. }: TypedPath<'_>,
+    ) -> Option<Pattern> {
+        // A test's `.out` or `.in` file selects the test itself.
         let name = inside
             .strip_suffix(".out")
             .or_else(|| inside.strip_suffix(".in"));
@@ -200,22 +206,22 @@ impl Loader for NodeTree {
             name: name.to_owned(),
             dir,
             needs_build: false,
-            also: None,
-            open: Box::new(|opening: &Opening<'_>| self.open(opening)),
+            forced_variant: None,
+            open: Box::new(|opening: &OpenContext<'_>| self.open(opening)),
         })
     }
 }
 
 /// The file that makes a directory of tests a suite.
 pub const TESTCFG: &str = "testcfg.py";
-/// The module with the kinds of suites, relative to the root.
+/// The module that defines the kinds of suites, relative to the root.
 pub const TESTPY: &str = "test/testpy/__init__.py";
-/// The tree's own runner, relative to the root.
+/// The upstream runner, relative to the root.
 pub const RUNNER: &str = "tools/test.py";
 const HEADER: &str = "src/node_version.h";
 const NODE: &str = "node";
 
-/// The time limit in seconds. Its factors depend on the machine and the suite.
+/// The base timeout in seconds. It is scaled depending on the machine and the suite.
 const TIMEOUT: f64 = 120.0;
 
 /// Whether a directory is a checkout of Node.js, or a copy of its tests such as denoland/node_test.
@@ -223,9 +229,9 @@ pub fn is_root(root: &Path) -> bool {
     root.join(TESTPY).is_file() || root.join(HEADER).is_file() && root.join("test/testpy").is_dir()
 }
 
-/// Returns the version that the tree states, such as `18.20.4`.
+/// Returns the checkout's version, such as `18.20.4`.
 pub fn version(root: &ReadRoot) -> Option<String> {
-    let of_header = |header: String| {
+    let from_header = |header: String| {
         let number = |part: &str| {
             let name = format!("NODE_{part}_VERSION");
             header.lines().find_map(
@@ -242,7 +248,7 @@ pub fn version(root: &ReadRoot) -> Option<String> {
             number("PATCH")?
         ))
     };
-    let of_copy = || {
+    let from_copy = || {
         Some(
             root.text("node_version.ts")?
                 .split_once("version = \"")?
@@ -252,17 +258,18 @@ pub fn version(root: &ReadRoot) -> Option<String> {
                 .to_owned(),
         )
     };
-    root.text(HEADER).and_then(of_header).or_else(of_copy)
+    root.text(HEADER).and_then(from_header).or_else(from_copy)
 }
 
-/// Returns the first two numbers of the tree's version.
+/// Returns the checkout's major and minor version.
 fn release(root: &ReadRoot) -> Option<(u32, u32)> {
     let version = version(root)?;
     let mut numbers = version.split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
-/// Returns a file of the tree's own runner that is not known in full. A copy of the tests has no runner to ask.
+/// Returns a file of the upstream runner that matches no known version. Returns `None` for a copy
+/// of the tests alone, which has no runner to query.
 fn unknown_runner(root: &ReadRoot) -> Option<&'static str> {
     if !root.join(RUNNER).is_file() {
         return None;
@@ -276,28 +283,28 @@ fn unknown_runner(root: &ReadRoot) -> Option<&'static str> {
         .find(|file| !known.has(file, root, &[file]))
 }
 
-/// Puts the runner's default suites in the place of those that its text seems to name.
-fn ask_for_default_suites(run: &mut RunFacts) {
+/// Replaces the default suites inferred from the upstream runner's source with those that it
+/// reports.
+fn query_default_suites(run: &mut RunFacts) {
     let mut all = suites(run.root(), &run.test_root);
     let own = match own_listing::default_suites(run, &all) {
         Ok(own) => own,
-        // The question about each suite fails in the same way, and the user is told then.
-        Err(error) => return log::debug!("{RUNNER} does not name its default suites: {error}"),
+        // The query for each suite will fail in the same way, and the error is reported then.
+        Err(error) => return log::debug!("{RUNNER} did not report its default suites: {error}"),
     };
-    let seeming = run.group(DEFAULT).unwrap_or_default();
+    let inferred = run.group(DEFAULT).unwrap_or_default();
     all.retain(|suite| {
-        let is_of_runner = is_suite(&run.test_root.join(suite));
-        if is_of_runner {
+        let is_upstream_suite = is_suite(&run.test_root.join(suite));
+        if is_upstream_suite {
             own.contains(suite)
         } else {
-            seeming.contains(suite)
+            inferred.contains(suite)
         }
     });
     run.groups = vec![(DEFAULT.into(), all)];
 }
 
-/// Returns the directories in which the options let the binary be, in the order in which they are tried, each with the
-/// mode of a build there.
+/// Returns the candidate directories for the binary in search order, each with its build mode.
 pub fn build_dirs(options: &Options) -> Vec<(PathBuf, &str)> {
     let outdir = options.root.join(&options.outdir);
     let modes = options
@@ -313,7 +320,7 @@ pub fn build_dirs(options: &Options) -> Vec<(PathBuf, &str)> {
         .map(|&mode| (outdir.join(name(mode)), mode))
         .collect();
     if System::HOST == System::Windows && arch(options).is_none() {
-        // That is where Visual Studio puts its builds (Node 18 `tools/test.py`: GetVm).
+        // Visual Studio puts its builds here (Node 18 `tools/test.py`: GetVm).
         dirs.extend(
             modes
                 .iter()
@@ -336,7 +343,8 @@ fn arch(options: &Options) -> Option<&str> {
     options.arch.as_deref().filter(|arch| *arch != "none")
 }
 
-/// Reads the facts about a checkout. A missing binary is no error yet: tests can be listed without it.
+/// Collects the facts about a checkout. A missing binary is not an error yet, since tests can be
+/// listed without it.
 ///
 /// # Errors
 /// An invalid option, or a file of the tree that cannot be read.
@@ -346,21 +354,22 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
         .iter()
         .find(|(dir, _)| System::HOST.program(&dir.join(NODE)).exists());
     let chosen = match built {
-        Some(built) if options.uses_own_engine() => Some(built),
+        Some(built) if options.uses_tree_engine() => Some(built),
         _ => dirs.first(),
     };
     let mut build = plain::build(&options, arch(&options), chosen.map(|(_, mode)| *mode))?;
-    // Time limits follow the rules of Node's runner.
+    // Node's runner has its own timeout factors, which are applied per test instead.
     build.timeout_factor = 1.0;
-    // A build keeps the history and the records of all runs in the tree, also of those on another runtime.
-    let dir = if options.uses_own_engine() {
+    // The build directory stores the history and records of all runs in the checkout, including
+    // runs on another runtime.
+    let dir = if options.uses_tree_engine() {
         chosen
     } else {
         built
     };
     build.dir = dir.map(|(dir, _)| dir.clone());
 
-    let ignored = OwnRunner::read(&options.root)?.ignored_suites;
+    let ignored = UpstreamRules::read(&options.root)?.ignored_suites;
     let mut by_default = suites(&options.root, &options.test_root());
     by_default.retain(|suite| !ignored.contains(suite));
 
@@ -381,7 +390,7 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
     facts.with_variant_flags()
 }
 
-/// Returns the names of the suites in a directory, sorted. Those with a `suite.toml` count too.
+/// Returns the sorted names of the suites in a directory, including those with a `suite.toml`.
 pub fn suites(root: &ReadRoot, test_root: &Path) -> Vec<String> {
     let mut names = names_in(root, test_root);
     names.retain(|name| {
@@ -391,7 +400,7 @@ pub fn suites(root: &ReadRoot, test_root: &Path) -> Vec<String> {
     names
 }
 
-/// Whether a directory has the file of one of Node's suites.
+/// Whether a directory contains a `testcfg.py`.
 pub fn is_suite(dir: &Path) -> bool {
     dir.join(TESTCFG).symlink_metadata().is_ok()
 }

@@ -1,4 +1,4 @@
-//! Resolves TESTS of a command line into suites and selectors of tests.
+//! Resolves the TESTS arguments to suites and test selectors.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use flotilla_os::PathExt;
 
 use super::layout::SUITE_FILE;
 use super::narrow::Exclusion;
-use super::paths::Places;
+use super::paths::PathResolver;
 use super::project::Project;
 use crate::files::entries;
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
@@ -22,28 +22,29 @@ use crate::kit::options::Options;
 use crate::kit::{owned, unique};
 use crate::syntax::glob::Glob;
 
-/// The number of files and directories that are looked at in search of suites that are too deep.
+/// The maximum number of directory entries to scan when looking for suites that are nested too
+/// deeply.
 const MAX_ENTRIES: usize = 2000;
 
 /// The selected tests and suites.
 pub struct Selected<'a> {
     /// The selectors, with groups resolved.
     pub selectors: Vec<Selector>,
-    /// The suites that the selectors select, in order of first mention.
+    /// The selected suites, in order of first mention.
     pub suites: Vec<Candidate<'a>>,
     /// All directories that may be suites.
     pub directories: BTreeSet<String>,
-    /// The suites that the tree has.
+    /// All suites in the tree.
     pub known: Vec<String>,
     /// The selectors of `--exclude`.
     pub exclusions: Vec<Exclusion>,
-    /// Suites that groups name but that no kind recognizes.
+    /// Suites that are listed in groups but that no kind recognizes.
     pub unsupported: Vec<String>,
-    /// The word that TESTS consists of, if it selects the tests whose names contain it.
+    /// The single TESTS argument, if it is used as a substring of test names.
     pub name_part: Option<String>,
 }
 
-/// Where selectors are resolved: the run, the directory of suites, and the kinds of suites.
+/// The context in which selectors are resolved: the run, the test root, and the suite kinds.
 #[derive(Clone, Copy)]
 pub struct SelectionContext<'a> {
     /// The facts that all tests of the run share.
@@ -54,9 +55,9 @@ pub struct SelectionContext<'a> {
     pub project: &'a Project,
 }
 
-/// Suites that groups name and that are left out.
+/// Suites that are listed in groups but cannot run.
 #[derive(Default)]
-struct LeftOut {
+struct SkippedSuites {
     /// Suites that no kind recognizes.
     unsupported: Vec<String>,
     /// Suites whose shell cannot exist, because there is no build.
@@ -74,25 +75,29 @@ impl<'a> SelectionContext<'a> {
         }
     }
 
-    /// Resolves groups, and returns the selectors and the suites that they select, in order of first mention.
+    /// Resolves groups, and returns the selectors and the suites that they select, in order of
+    /// first mention.
     ///
     /// # Errors
-    /// A suite does not exist or no kind recognizes it, a `suite.toml` is broken, or no suite is selected at all.
+    /// Fails if a suite does not exist or no kind recognizes it, if a `suite.toml` is invalid, or
+    /// if no suite is selected.
     pub fn select(self, warnings: &mut Vec<String>) -> Result<Selected<'a>, OpenError> {
         let directories = self.directories()?;
         let known = self.known(&directories);
         let Options {
-            tests, recalled, ..
+            tests,
+            previous_tests,
+            ..
         } = &self.run.options;
         let is_all = tests.is_empty() || tests.iter().any(|text| self.places().is_all(text));
         let mut ignored = Vec::new();
-        if is_all && recalled.is_empty() {
+        if is_all && previous_tests.is_empty() {
             self.check_all()?;
             ignored = self.nested_suites(&directories, &known);
             let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
             let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
             if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
-                ignored.push("the suites in tests are ignored, because test has some too; --test-root chooses".into());
+                ignored.push("the suites in tests are ignored, because test also has suites; choose with --test-root".into());
             }
             if self.test_root == other && has_file(&usual, "") {
                 ignored.push(format!(
@@ -112,12 +117,12 @@ impl<'a> SelectionContext<'a> {
             });
         }
         let selectors = self.requested_selectors(&known)?;
-        let mut left_out = LeftOut::default();
-        let suites = self.suites(&selectors, &directories, &known, &mut left_out)?;
-        let LeftOut {
+        let mut skipped = SkippedSuites::default();
+        let suites = self.suites(&selectors, &directories, &known, &mut skipped)?;
+        let SkippedSuites {
             unsupported,
             without_shell,
-        } = left_out;
+        } = skipped;
         if !without_shell.is_empty() {
             let names = without_shell.join(" ");
             ignored.insert(
@@ -125,7 +130,7 @@ impl<'a> SelectionContext<'a> {
                 format!("skipped, because there is no build with their shell: {names}"),
             );
         }
-        // What was passed over is a warning as long as something runs, and the explanation if nothing does.
+        // The ignored suites are warnings if anything runs, and otherwise explain the error.
         if suites.is_empty() {
             ignored.extend(
                 unsupported
@@ -150,7 +155,7 @@ impl<'a> SelectionContext<'a> {
         })
     }
 
-    /// Returns the selectors of `--exclude`. They have the same forms as TESTS.
+    /// Returns the selectors for `--exclude`, which has the same syntax as TESTS.
     ///
     /// # Errors
     /// A suite does not exist.
@@ -162,9 +167,9 @@ impl<'a> SelectionContext<'a> {
         let mut exclusions = Vec::new();
         for text in &self.run.options.exclude {
             let before = exclusions.len();
-            // A text such as `s/a (stress)` has two readings: the test `s/a` in one variant, or a
-            // test whose own name ends in brackets. Both are kept here.
-            // `Narrowing::prefer_printed_names` decides when the suites are open.
+            // An argument such as `s/a (stress)` is ambiguous: it is either the test `s/a` in one
+            // variant, or a test whose real name ends in parentheses. Both are kept here, and
+            // `Narrowing::prefer_printed_names` decides once the suites are open.
             let printed = PrintedName::parse(text);
             if let Some(PrintedName {
                 written, variation, ..
@@ -176,14 +181,17 @@ impl<'a> SelectionContext<'a> {
                     variation: Some((*variation).to_owned()),
                 }));
             }
-            let is_own_form = known.len() == 1 && self.own_selectors(text, known).is_some();
-            // A test's own name may end in brackets.
+            let is_kind_specific =
+                known.len() == 1 && self.kind_specific_selectors(text, known).is_some();
+            // Also treat the whole argument as a name, since a test's real name may end in
+            // parentheses.
             let selectors = match Selector::new(text, Origin::Pattern) {
-                // Not only of the suites that run by default.
+                // An exclusion pattern applies to all suites, not only to those that run by
+                // default.
                 named
                     if named.suite.contains('*')
                         && self.is_pattern_of_names(text)
-                        && !is_own_form =>
+                        && !is_kind_specific =>
                 {
                     self.selectors_of_pattern(text, known)
                 }
@@ -207,15 +215,16 @@ impl<'a> SelectionContext<'a> {
         }
     }
 
-    /// True if a text with a `*` is neither a path nor about one suite.
+    /// Whether an argument that contains `*` is a pattern over full names, rather than a path or a
+    /// quoted name.
     fn is_pattern_of_names(self, text: &str) -> bool {
         unquote(text).is_none() && self.places().selector(text).is_none()
     }
 
-    /// Returns the selectors for TESTS by name alone. The list is empty if there are no TESTS.
+    /// Returns the selectors for TESTS without opening any suite. Empty if there are no TESTS.
     ///
     /// # Errors
-    /// The directory of suites cannot be read.
+    /// Fails if the test root cannot be read.
     pub fn selectors(self) -> Result<Vec<Selector>, OpenError> {
         if self.run.options.tests.is_empty() {
             return Ok(Vec::new());
@@ -223,7 +232,7 @@ impl<'a> SelectionContext<'a> {
         Ok(self.typed_selectors(&self.known(&self.directories()?)))
     }
 
-    /// Returns whether a pattern of whole names can match no test of the suites that it stands for.
+    /// Returns whether `text` is a pattern over full names that cannot match any suite.
     fn matches_nothing(self, text: &str, known: &[String]) -> bool {
         text.contains('*')
             && !self.places().is_all(text)
@@ -231,10 +240,10 @@ impl<'a> SelectionContext<'a> {
             && self.selectors_of_text(text, known).is_empty()
     }
 
-    /// Checks that the suites exist that TESTS name. Opens none of them.
+    /// Checks that the suites in TESTS exist, without opening them.
     ///
     /// # Errors
-    /// The first suite that does not, or the directory of suites cannot be read.
+    /// Fails on the first unknown suite, or if the test root cannot be read.
     pub fn check_suites(self) -> Result<(), OpenError> {
         let directories = self.directories()?;
         let known = self.known(&directories);
@@ -247,10 +256,10 @@ impl<'a> SelectionContext<'a> {
         }
     }
 
-    fn places(self) -> Places<'a> {
+    fn places(self) -> PathResolver<'a> {
         let root = self.run.root();
         let here = self.run.options.here.as_deref();
-        Places {
+        PathResolver {
             root,
             test_root: self.test_root,
             here,
@@ -258,15 +267,16 @@ impl<'a> SelectionContext<'a> {
         }
     }
 
-    /// Returns the selectors for TESTS. Without TESTS, these are the tests recalled from an earlier run or, without
-    /// any, the group `default` or all suites. If both are given, only selectors of suites with a recalled test remain.
+    /// Returns the selectors for TESTS. Without TESTS, selects the tests from a previous run if
+    /// there are any, and otherwise the `default` group or all suites. If both are given, keeps
+    /// only the selectors for suites that contain a test from the previous run.
     fn requested_selectors(self, known: &[String]) -> Result<Vec<Selector>, OpenError> {
         let options = &self.run.options;
         let mut selectors = Vec::new();
-        if options.tests.is_empty() && !options.recalled.is_empty() {
+        if options.tests.is_empty() && !options.previous_tests.is_empty() {
             selectors.extend(
                 options
-                    .recalled
+                    .previous_tests
                     .iter()
                     .map(|name| Selector::exact(name, Origin::Group)),
             );
@@ -274,15 +284,15 @@ impl<'a> SelectionContext<'a> {
             selectors.extend(whole_suites(&self.default_suites(known)));
         }
         selectors.extend(self.typed_selectors(known));
-        if !options.recalled.is_empty() {
-            let recalled = |suite: &str| {
+        if !options.previous_tests.is_empty() {
+            let has_previous = |suite: &str| {
                 let below = |name: &String| {
                     name.strip_prefix(suite)
                         .is_some_and(|rest| rest.starts_with('/'))
                 };
-                options.recalled.iter().any(below)
+                options.previous_tests.iter().any(below)
             };
-            selectors.retain(|selector| recalled(&selector.suite));
+            selectors.retain(|selector| has_previous(&selector.suite));
             if selectors.is_empty() {
                 return Err(OpenError::NothingFailed);
             }
@@ -296,27 +306,27 @@ impl<'a> SelectionContext<'a> {
         selectors: &[Selector],
         directories: &BTreeSet<String>,
         known: &[String],
-        left_out: &mut LeftOut,
+        skipped: &mut SkippedSuites,
     ) -> Result<Vec<Candidate<'a>>, OpenError> {
         let mut suites: Vec<Candidate<'a>> = Vec::new();
         // Without a build, there is no program but the engine.
-        let lacks_build = self.run.build_of_suites().is_none();
+        let lacks_build = self.run.custom_build_dir().is_none();
         for selector in selectors {
             let exists = directories.contains(&selector.suite);
             let is_named = selector.origin == Origin::Named;
             if suites.iter().any(|suite| suite.name == selector.suite) {
                 continue;
             }
-            // A suite that the user has named must run, or the run fails. One that only a group or
-            // a pattern brought in is left out with a note if it cannot run.
+            // A suite that the user specified must run, or the run fails. A suite that was only
+            // selected through a group or pattern is skipped with a note if it cannot run.
             match self.candidate(&selector.suite)? {
                 Some(suite) if exists && !is_named && lacks_build && suite.needs_build => {
-                    left_out.without_shell.push(selector.suite.clone());
+                    skipped.without_shell.push(selector.suite.clone());
                 }
                 Some(suite) if exists => suites.push(suite),
-                // Groups may name suites that a checkout does not have.
+                // Groups may list suites that a checkout does not contain.
                 _ if !is_named && !exists => {}
-                None if !is_named => left_out.unsupported.push(selector.suite.clone()),
+                None if !is_named => skipped.unsupported.push(selector.suite.clone()),
                 None if exists => {
                     let name = selector.suite.clone();
                     let known = known.to_vec();
@@ -352,30 +362,30 @@ impl<'a> SelectionContext<'a> {
         Ok(names.chain(self.project.named_suites.clone()).collect())
     }
 
-    /// Returns the entries of the directory of suites.
+    /// Returns the entries of the test root.
     fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
         if !test_root.exists() && !self.project.named_suites.is_empty() {
             return Ok(Vec::new());
         }
-        let cannot = |source| {
+        let to_error = |source| {
             if test_root.is_dir() {
                 ReadError::at(test_root)(source).into()
             } else {
                 OpenError::NoTestRoot(test_root.into())
             }
         };
-        let entries = self.run.root().list(test_root).map_err(cannot)?;
-        let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(cannot)?;
-        // The root is the directory of suites only for the sake of these two.
+        let entries = self.run.root().list(test_root).map_err(to_error)?;
+        let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(to_error)?;
+        // If the test root is the tree's root, only these two directories can be suites.
         if self.run.options.suites.test_root.as_deref() == Some(Path::new("")) {
             entries.retain(|entry| entry.file_name() == "test" || entry.file_name() == "tests");
         }
         Ok(entries)
     }
 
-    /// Checks, for a run of all suites, that none of them is passed over because its name or directory cannot be used. A
-    /// tree with a runner of its own is listed as that runner lists it.
+    /// For a run of all suites, checks that none is silently skipped because of an unusable name or
+    /// directory. A tree with an upstream runner is not checked, to match that runner's listing.
     fn check_all(self) -> Result<(), OpenError> {
         if self.run.rules.has_runner {
             return Ok(());
@@ -399,7 +409,7 @@ impl<'a> SelectionContext<'a> {
         Ok(())
     }
 
-    /// Returns a message for each `suite.toml` that is too deep to make its directory a suite.
+    /// Returns a message for each `suite.toml` that is nested too deeply to define a suite.
     fn nested_suites(self, directories: &BTreeSet<String>, known: &[String]) -> Vec<String> {
         let others = directories.iter().filter(|name| !known.contains(name));
         let mut below: Vec<PathBuf> = others.map(|name| self.test_root.join(name)).collect();
@@ -428,9 +438,10 @@ impl<'a> SelectionContext<'a> {
         found
     }
 
-    /// Returns the full name of the test whose file a path is, seen from the root or the directory of suites.
+    /// Returns the full name of the test with this file path, relative to the root or the test
+    /// root.
     pub fn test_of_file(self, path: &str) -> Option<String> {
-        let selector = Places {
+        let selector = PathResolver {
             here: None,
             ..self.places()
         }
@@ -451,7 +462,8 @@ impl<'a> SelectionContext<'a> {
         directories.iter().filter(is_known).cloned().collect()
     }
 
-    /// Returns the suites that run if none is named: the group `default` and the suites that options name, or all.
+    /// Returns the suites that run if none is specified: the `default` group plus the suites
+    /// defined by options, or else all suites.
     fn default_suites(self, known: &[String]) -> Vec<String> {
         let mut suites = self.run.group(DEFAULT).unwrap_or(known).to_vec();
         for name in &self.project.named_suites {
@@ -462,7 +474,7 @@ impl<'a> SelectionContext<'a> {
         suites
     }
 
-    /// Returns the selectors for what was typed, with groups resolved.
+    /// Returns the selectors for the TESTS arguments, with groups resolved.
     fn typed_selectors(self, known: &[String]) -> Vec<Selector> {
         if let Some(word) = self.name_part(known) {
             let pattern = format!("*{}*", word.replace('[', "[[]").replace('?', "[?]"));
@@ -480,14 +492,15 @@ impl<'a> SelectionContext<'a> {
             .collect()
     }
 
-    /// Returns the only one of TESTS if it means nothing by itself, so that it selects the tests whose names contain it.
-    /// A near miss of a suite or group remains an error: a run of a few tests would pass for that of the suite.
+    /// Returns the single TESTS argument if it has no other meaning, in which case it selects the
+    /// tests whose names contain it. A misspelt suite or group is still an error, because a run of
+    /// a few tests could be mistaken for a run of the suite.
     fn name_part(self, known: &[String]) -> Option<&'a str> {
         let options = &self.run.options;
         let [word] = options.tests.as_slice() else {
             return None;
         };
-        if !options.may_be_part || word.starts_with(['"', '/', '.']) || word.contains('*') {
+        if !options.allow_substring || word.starts_with(['"', '/', '.']) || word.contains('*') {
             return None;
         }
         let first = word.split('/').next().unwrap_or_default();
@@ -504,18 +517,18 @@ impl<'a> SelectionContext<'a> {
         let names = known.iter().chain(groups).map(String::as_str);
         let has_meaning = is_path
             || nearest(first, names).is_some()
-            || self.own_selectors(word, known).is_some()
+            || self.kind_specific_selectors(word, known).is_some()
             || self.places().selector(word).is_some()
             || self.places().name_from_here(word).is_some();
         (!has_meaning).then_some(word)
     }
 
-    /// Returns the selectors for one of TESTS. They select a test if any of them matches it.
+    /// Returns the selectors for one TESTS argument. A test is selected if any of them matches.
     pub fn selectors_of_text(self, text: &str, known: &[String]) -> Vec<Selector> {
-        // The forms are tried from the least to the most ambiguous: a name in quotes, a group,
-        // the directory of all suites, a form of one kind of suite, a path, a pattern, and last a name.
+        // The forms are tried from least to most ambiguous: a quoted name, a group, the test root,
+        // a kind-specific form, a path, a pattern, and finally a name.
         //
-        // What follows a name in quotes is its variant, which the caller heeds.
+        // A quoted name may be followed by a variant, which the caller handles.
         if let Some(Ok((name, _))) = unquote(text) {
             return vec![Selector::exact(&name, Origin::Named).with_text(text)];
         }
@@ -528,7 +541,7 @@ impl<'a> SelectionContext<'a> {
         if places.is_all(text) {
             return whole_suites(known);
         }
-        if let Some(selectors) = self.own_selectors(text, known) {
+        if let Some(selectors) = self.kind_specific_selectors(text, known) {
             return selectors;
         }
         if let Some(selector) = places
@@ -541,20 +554,22 @@ impl<'a> SelectionContext<'a> {
         if named.suite.contains('*') {
             return self.selectors_of_pattern(text, &self.default_suites(known));
         }
-        // A name that begins with a suite's is meant to.
+        // If the first component is a suite, take the name literally rather than relative to the
+        // current directory.
         if test_root.join(&named.suite).is_dir() || known.contains(&named.suite) {
             return vec![named];
         }
         vec![places.name_from_here(text).unwrap_or(named)]
     }
 
-    /// Returns the selectors for one of TESTS if it has a form that one kind of suite understands.
-    fn own_selectors(self, text: &str, known: &[String]) -> Option<Vec<Selector>> {
+    /// Returns the selectors for a TESTS argument that uses the syntax of a specific kind of suite.
+    fn kind_specific_selectors(self, text: &str, known: &[String]) -> Option<Vec<Selector>> {
         let mut loaders = self.project.loaders();
         loaders.find_map(|loader| loader.selectors(text, known))
     }
 
-    /// Returns the selectors for a pattern of whole names, such as `*array*`, in those of these suites that it may match.
+    /// Returns the selectors for a pattern over full names, such as `*array*`, in each of `suites`
+    /// that it can match.
     fn selectors_of_pattern(self, text: &str, suites: &[String]) -> Vec<Selector> {
         let pattern = Glob::new(text);
         let suites = suites
@@ -570,9 +585,9 @@ impl<'a> SelectionContext<'a> {
             .collect()
     }
 
-    /// Returns the error for a suite that does not exist, with the name that may have been meant.
+    /// Returns the error for a suite that does not exist, with a suggestion.
     fn unknown_suite(self, selector: &Selector, known: Vec<String>) -> OpenError {
-        // The text may be a path below a suite that does not exist: test/mjsuint/a.js.
+        // The argument may be a path inside a suite that does not exist: test/mjsuint/a.js.
         let dir = format!("{}/", self.run.relative(self.test_root).display());
         let below = selector
             .text
@@ -581,7 +596,7 @@ impl<'a> SelectionContext<'a> {
         let name = below
             .filter(|name| !name.is_empty())
             .unwrap_or(&selector.suite);
-        // A path outside of the tree.
+        // For a path outside the tree, show the whole argument.
         let name = if matches!(name, "" | "..") {
             &selector.text
         } else {
@@ -631,16 +646,16 @@ fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> 
     known.contains(&found.suite).then(|| found.with_text(text))
 }
 
-/// TESTS of a command line, matched by name alone, so that they can select tests of a history that
-/// may no longer exist. They have the meaning that they have in a run.
+/// TESTS arguments that are matched by name only, so that they can select tests in the history that
+/// may no longer exist. They mean the same as in a run.
 #[derive(Debug)]
-pub struct Wanted {
+pub struct NameSelection {
     selectors: Vec<Selector>,
     /// One filter per selector.
     filters: Vec<NameFilter>,
 }
 
-impl Wanted {
+impl NameSelection {
     /// Resolves `options.tests` in this tree without opening a suite.
     ///
     /// # Errors
@@ -654,38 +669,41 @@ impl Wanted {
         Ok(Self { selectors, filters })
     }
 
-    /// Returns the names of a tree's suites and groups, and those of its variants and their aliases. Opens no suite.
+    /// Returns the names of a tree's suites and groups, and those of its variants and their
+    /// aliases. Opens no suite.
     ///
     /// # Errors
     /// Any problem with the tree, its build's configuration or the options.
     pub fn choices(options: &Options) -> Result<(Vec<String>, Vec<String>), OpenError> {
         let project = Project::read(options.clone())?;
-        let among = SelectionContext::new(&project);
-        let run = among.run;
-        let mut suites = among.known(&among.directories()?);
+        let context = SelectionContext::new(&project);
+        let run = context.run;
+        let mut suites = context.known(&context.directories()?);
         suites.extend(run.groups.iter().map(|(name, _)| name.clone()));
         let mut variants = owned(&run.variants.names());
         variants.extend(run.variants.aliases.iter().map(|(name, _)| name.clone()));
         Ok((suites, variants))
     }
 
-    /// Checks that the suites exist that `options.tests` name, without opening any.
+    /// Checks that the suites in `options.tests` exist, without opening them.
     ///
     /// # Errors
-    /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the options.
+    /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the
+    /// options.
     pub fn check_suites(options: &Options) -> Result<(), OpenError> {
         SelectionContext::new(&Project::read(options.clone())?).check_suites()
     }
 
-    /// True if a test such as `mjsunit/a` is selected. Calls `matched` with each text that selects it.
-    pub fn takes(&self, test: &str, mut matched: impl FnMut(&str)) -> bool {
+    /// Whether a test such as `mjsunit/a` is selected. Calls `matched` with each argument that
+    /// selects it.
+    pub fn matches(&self, test: &str, mut matched: impl FnMut(&str)) -> bool {
         if self.selectors.is_empty() {
             return true;
         }
         let (suite, name) = test.split_once('/').unwrap_or((test, ""));
         let mut taken = false;
         for (selector, filter) in self.selectors.iter().zip(&self.filters) {
-            if selector.suite == suite && filter.takes(name, |_| ()) {
+            if selector.suite == suite && filter.matches(name, |_| ()) {
                 matched(&selector.text);
                 taken = true;
             }
@@ -693,7 +711,7 @@ impl Wanted {
         taken
     }
 
-    /// Returns what was typed, each text once, in order. Names of groups are left out.
+    /// Returns the arguments as typed, in order and without duplicates. Group names are omitted.
     pub fn typed(&self) -> Vec<&str> {
         let typed = self.selectors.iter().filter(|selector| selector.is_typed());
         unique(typed.map(|selector| selector.text.as_str()))

@@ -20,25 +20,27 @@ pub struct Description {
     pub arch: String,
     /// `release`, `debug` or `release+dchecks`.
     pub mode: String,
-    /// True if architecture and mode mean something: in V8's trees, and where options name them.
+    /// Whether the architecture and mode are meaningful, as they are in V8 trees and whenever
+    /// options specify them.
     pub has_product: bool,
     /// Options of the build, as V8's runner prints them.
     pub detected: Vec<String>,
     /// Selected variants, in the order they run.
     pub variants: Vec<String>,
-    /// Programs that run the tests, for display only. Commas separate them: paths relative to the root, or `built-in shell`.
+    /// The programs that run the tests, for display only: a comma-separated list of paths relative
+    /// to the root, or `built-in shell`.
     pub engine: String,
-    /// The engine that runs scripts, or words for a tree whose suites all name their own programs. It identifies the build
-    /// in the records of runs.
+    /// The engine that runs scripts, or a placeholder for a tree whose suites all specify their
+    /// programs. It identifies the build in run records.
     pub main_engine: String,
     /// Selected suites, in order.
     pub suites: Vec<String>,
-    /// Version whose rules apply, such as `V8 9.2`, with the tree's own version in parentheses if it differs.
-    /// `None` in a plain project.
+    /// The version whose rules apply, such as `V8 9.2`, with the tree's actual version in
+    /// parentheses if it differs. `None` in a plain project.
     pub version: Option<String>,
     /// The layout of the tree.
     pub layout: Layout,
-    /// True if all suites of the tree are custom ones.
+    /// Whether all suites of the tree are custom ones.
     pub has_only_custom_suites: bool,
 }
 
@@ -48,12 +50,13 @@ impl Description {
         format!("{}.{}", self.arch, self.mode)
     }
 
-    /// Describes a tree and its build. Looks at no suite, so the selected tests make no difference.
+    /// Describes a tree and its build. Reads no suites, so the test selection has no effect.
     ///
     /// # Errors
     /// Any problem with the build's configuration or the tree's tables.
     pub fn read(mut options: Options) -> Result<Self, OpenError> {
-        // A description depends neither on the tables, which Python then need not evaluate, nor on the commands of tests.
+        // A description depends on neither the tables nor the test commands, so avoid running
+        // Python to evaluate them.
         options.listings.runner = None;
         options.extra_flags.clear();
         options.command_prefix.clear();
@@ -67,7 +70,8 @@ impl Description {
         let needs_no_engine = options.shell == Shell::FromTree && project.has_only_custom_suites();
         Self {
             has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
-            // The directory may only be where a build was looked for, and records must not create it.
+            // The directory may be just where a build was expected, and writing a record must not
+            // create it.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
             arch: build.arch.clone(),
             mode: build.mode.label().into(),
@@ -87,7 +91,8 @@ impl Description {
     }
 }
 
-/// More programs than this are only counted. Each record of a suite may have its own.
+/// Above this many programs, only their number is shown. Each test record in a suite may use a
+/// different program.
 const MAX_NAMED_PROGRAMS: usize = 20;
 
 impl Tree {
@@ -98,7 +103,8 @@ impl Tree {
         let selected = self.variants.iter().take(self.selected_variants);
         Description {
             variants: selected.map(|variant| variant.name.clone()).collect(),
-            // Only custom suites whose tests are programs have no engine.
+            // There is no engine only if all suites are custom ones whose tests are themselves
+            // programs.
             engine: if engines.is_empty() {
                 "programs of their own".into()
             } else if engines.len() > MAX_NAMED_PROGRAMS {

@@ -1,4 +1,4 @@
-//! Checks that the programs that tests run exist.
+//! Checks that the programs needed by the tests exist.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,20 +11,22 @@ use crate::kind::RunFacts;
 use crate::kit::error::EngineError;
 
 impl Tree {
-    /// Checks that each shell that the selected tests need exists, and that it can be executed. Walks the suites.
+    /// Checks that every shell needed by the selected tests exists and is executable. Walks the
+    /// suites.
     ///
     /// # Errors
-    /// The first shell that fails the check, or a missing build that no other engine stands in for.
+    /// Fails on the first unusable shell, or if there is no build and no other engine was selected.
     pub fn check_engines(&self) -> Result<(), EngineError> {
         let run = &self.run;
         let mut programs = Vec::new();
         for suite in &self.suites {
             programs.extend(suite.info.programs.iter().map(|program| (suite, program)));
         }
-        // The tests of a tree with a runner of its own run on another engine only on request.
+        // In a tree with an upstream runner, never fall back to another engine unless the user asks
+        // for it.
         if run.rules.has_runner
             && run.build.dir.is_none()
-            && run.options.uses_own_engine()
+            && run.options.uses_tree_engine()
             && programs
                 .iter()
                 .any(|(_, program)| **program == Program::Builtin)
@@ -37,15 +39,15 @@ impl Tree {
             self.tests().any(|test| {
                 test.suite.name == suite.name
                     && suite.kind.runs(test.key, program)
-                    && !test.is_left_out()
+                    && !test.is_excluded()
             })
         });
         check(run, &programs)
     }
 }
 
-/// Checks that each of these programs exists, and that it can be executed unless `--command-prefix` names the program
-/// that is executed.
+/// Checks that each program exists, and that it is executable unless `--command-prefix` provides
+/// the actual executable.
 ///
 /// # Errors
 /// The first program that fails the check.
@@ -55,21 +57,22 @@ fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineEr
             continue;
         };
         let path = PathBuf::from(shell.resolve(run.root()));
-        // Without a build, a shell of the build has no directory.
+        // Without a build, the path of one of its shells has no directory.
         let reason = if path.components().count() < 2 && suite.info.looks_in_path {
             "was not found in PATH".into()
         } else if path.components().count() < 2 {
-            "cannot be found: the tree has no build, and the built-in shell does not replace it"
+            "cannot be found: the checkout has no build, and the built-in shell does not replace it"
                 .into()
         } else {
             match fs::metadata(&path) {
-                // The program is an argument of another program, which knows best how to use it.
+                // The program is only an argument to the prefix command, so it need not be
+                // executable.
                 Ok(_) if !run.prefix.is_empty() => continue,
                 Ok(found) if !found.is_file() => "is not a file".into(),
                 Ok(_) if !has_execute_bit(&path) => "is not executable".into(),
                 Ok(_) => continue,
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
-                    format!("does not exist{}", run.how_to_make(&path))
+                    format!("does not exist{}", run.build_hint(&path))
                 }
                 Err(e) => format!("cannot be used: {e}"),
             }

@@ -9,12 +9,13 @@ use flotilla_os::PathExt;
 use super::products::Products;
 use super::tree::Tree;
 use crate::files::entries;
-use crate::kind::{Bound, Engine, Needs, RunFacts};
+use crate::kind::{Engine, LocalOnly, Needs, RunFacts};
 
-/// Extensions of files beside V8's engine that it loads: snapshots, ICU's data, shared libraries of component builds.
+/// The extensions of files that V8's engine loads from its directory: snapshots, ICU data, and the
+/// shared libraries of component builds.
 const LOADED: [&str; 3] = ["bin", "dat", "so"];
 
-/// The directory in the root that holds files from outside the tree on another machine.
+/// On another machine, the directory in the root that holds files from outside the tree.
 pub const RESERVED: &str = ".flotilla";
 /// The directory below [`RESERVED`] that holds engines from outside the tree.
 const ENGINES: &str = "engine";
@@ -23,19 +24,21 @@ const ENGINES: &str = "engine";
 pub struct Inputs {
     /// Directories and files, with everything below them.
     pub chosen: Vec<PathBuf>,
-    /// The engines' files. If one is a link, its target is needed in its place.
+    /// The engines' files. For a symlink, the target is sent instead.
     pub engines: Vec<PathBuf>,
     /// Files of engines that are outside the tree.
     pub outside: Vec<Outside>,
-    /// The engines' programs: absolute paths.
+    /// The absolute paths of the engines' executables.
     pub programs: Vec<PathBuf>,
-    /// Those of them that run tests in general, and so may be asked for their version.
+    /// The subset of `programs` that are main engines, and can therefore be queried for their
+    /// version.
     pub main_programs: BTreeSet<PathBuf>,
-    /// Commands that check whether the engines run. The first word of each is a path relative to the root.
+    /// Commands that check whether the engines run. The first argument of each is a path relative
+    /// to the root.
     pub probes: Vec<Vec<String>>,
-    /// True if any test needs an engine other than the built-in shell.
+    /// Whether any test needs an engine other than the built-in shell.
     pub native: bool,
-    /// The directories of the builds: absolute paths.
+    /// The absolute paths of the build directories.
     pub builds: Vec<PathBuf>,
 }
 
@@ -49,22 +52,23 @@ pub struct Outside {
 }
 
 impl Tree {
-    /// Returns the inputs that another machine needs to run the selected tests. Reads the engines' directories.
+    /// Returns the inputs that another machine needs to run the selected tests. Reads the engines'
+    /// directories.
     ///
-    /// These are the inputs of each suite, `tools`, whose scripts tests load, and the engines with the files that they
-    /// load. A tree that is not a V8 checkout is needed as a whole, except its build and hidden files, unless the kind
-    /// of its suites knows better.
+    /// These are the inputs of each suite, the `tools` directory (tests load its scripts), and the
+    /// engines with the files that they load. A tree that is not a V8 checkout is needed in full,
+    /// except for its build and hidden files, unless its suite kinds declare that they need less.
     ///
     /// # Errors
-    /// [`Bound`] if something exists only on this machine.
-    pub fn inputs(&self) -> Result<Inputs, Bound> {
+    /// [`LocalOnly`] if something exists only on this machine.
+    pub fn inputs(&self) -> Result<Inputs, LocalOnly> {
         let run = &self.run;
         let root = run.root();
         if !run.prefix.is_empty() {
-            return Err(Bound::Prefix);
+            return Err(LocalOnly::Prefix);
         }
         if run.options.v8.sancov_dir.is_some() {
-            return Err(Bound::Coverage);
+            return Err(LocalOnly::Coverage);
         }
         let mut inputs = Inputs {
             builds: Vec::from_iter(run.build.dir.clone()),
@@ -77,11 +81,11 @@ impl Tree {
                 paths,
                 engines,
                 native,
-                rest,
+                may_read_whole_tree,
             } = suite.kind.needs(&suite.name, &suite.filter)?;
             inputs.chosen.extend(paths);
             inputs.native |= native;
-            may_need_more |= rest;
+            may_need_more |= may_read_whole_tree;
             for engine in engines {
                 inputs.add(&engine, root, &mut dirs)?;
             }
@@ -92,7 +96,8 @@ impl Tree {
         inputs
             .chosen
             .extend(run.build.symbolizer.map(PathBuf::from));
-        // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any file.
+        // A V8 checkout has gigabytes that no test reads. In any other tree, tests may load any
+        // file.
         if !root.join("tools/testrunner").is_dir() && may_need_more {
             inputs.chosen.extend(all_but_the_build(run));
         }
@@ -106,14 +111,15 @@ impl Tree {
 }
 
 impl Products {
-    /// Returns what runs the commands that planning needs, such as listers.
+    /// Returns the runner for commands that planning needs, such as listers.
     pub fn command_runner(&self) -> Option<&dyn ListRunner> {
         self.first().run.options.listings.runner.as_deref()
     }
 }
 
 impl Inputs {
-    /// Adds the inputs of another product. Engines outside the tree get directories that this product does not use.
+    /// Merges the inputs of another product. Its engines from outside the tree are moved to
+    /// directories that this product does not use.
     pub fn merge(&mut self, other: Self) {
         let Self {
             chosen,
@@ -138,8 +144,8 @@ impl Inputs {
             .filter_map(|known| number(&known.place))
             .max()
             .map_or(0, |last| last + 1);
-        // If both products use the same outside directory, its files go to the place that it has
-        // here already: an engine finds its libraries and data only beside itself.
+        // If both products use the same outside directory, reuse the location that it already has
+        // here: an engine only finds its libraries and data next to itself.
         let moved = |place: &Path| -> PathBuf {
             let name = place.file_name().unwrap_or_default();
             let source = outside.iter().find(|outside| outside.place == place);
@@ -150,9 +156,9 @@ impl Inputs {
                 .find(|known| dir.is_some() && known.source.parent() == dir);
             match (known.and_then(|known| known.place.parent()), number(place)) {
                 (Some(known), _) => known.join(name),
-                (None, Some(own)) => Path::new(RESERVED)
+                (None, Some(index)) => Path::new(RESERVED)
                     .join(ENGINES)
-                    .join((first + own).to_string())
+                    .join((first + index).to_string())
                     .join(name),
                 (None, None) => place.to_owned(),
             }
@@ -186,7 +192,7 @@ impl Inputs {
         self.sort();
     }
 
-    /// Sorts the lists of files, and removes what occurs twice.
+    /// Sorts the file lists and removes duplicates.
     fn sort(&mut self) {
         for paths in [&mut self.chosen, &mut self.engines] {
             paths.sort();
@@ -197,19 +203,24 @@ impl Inputs {
     }
 
     /// Adds a program that a suite needs.
-    fn add(&mut self, engine: &Engine, root: &Path, dirs: &mut Vec<PathBuf>) -> Result<(), Bound> {
+    fn add(
+        &mut self,
+        engine: &Engine,
+        root: &Path,
+        dirs: &mut Vec<PathBuf>,
+    ) -> Result<(), LocalOnly> {
         let (path, place) = match &engine.program {
             Program::Builtin => return Ok(()),
             Program::Shell(Arg::Path(engine)) => {
                 let engine = Path::new(engine);
-                self.engines.extend(with_what_it_loads(root, engine));
+                self.engines.extend(with_loaded_files(root, engine));
                 (root.join(engine), engine.to_owned())
             }
             Program::Shell(Arg::Text(engine)) if Path::new(engine).is_absolute() => {
                 let engine = Path::new(engine);
                 (engine.to_owned(), self.add_outside(engine, dirs))
             }
-            Program::Shell(engine) => return Err(Bound::Engine(engine.relative())),
+            Program::Shell(engine) => return Err(LocalOnly::Engine(engine.relative())),
         };
         self.native = true;
         if engine.is_main {
@@ -219,7 +230,8 @@ impl Inputs {
         Ok(())
     }
 
-    /// Adds an engine and the command that checks whether it runs. Does nothing if another suite added the same engine.
+    /// Adds an engine and the command that checks whether it runs. Does nothing if another suite
+    /// added the same engine.
     fn add_program(&mut self, path: PathBuf, place: &Path, probe: Option<&str>) {
         if self.programs.contains(&path) {
             return;
@@ -229,8 +241,8 @@ impl Inputs {
             .extend(probe.map(|word| vec![place.to_string_lossy().into_owned(), word.to_owned()]));
     }
 
-    /// Adds an engine from outside the tree with the files that it loads, and returns its place in the tree. Files of
-    /// one directory stay together.
+    /// Adds an engine from outside the tree with the files that it loads, and returns its path
+    /// within the tree. Files from the same directory stay together.
     fn add_outside(&mut self, engine: &Path, dirs: &mut Vec<PathBuf>) -> PathBuf {
         let dir = engine.parent().unwrap_or(Path::new("/"));
         let number = dirs
@@ -242,8 +254,9 @@ impl Inputs {
             });
         let place = Path::new(RESERVED).join(ENGINES).join(number.to_string());
         let name = engine.file_name().unwrap_or_default();
-        let mut files = with_what_it_loads(dir, Path::new(name));
-        // A directory outside the tree, such as `~/bin`, has other files than the engine's.
+        let mut files = with_loaded_files(dir, Path::new(name));
+        // Keep only known files, because a directory outside the tree, such as `~/bin`, also
+        // contains unrelated ones.
         files.retain(|file| file == name || is_library_or_v8_data(&file.to_string_lossy()));
         for file in files {
             self.outside.push(Outside {
@@ -265,7 +278,7 @@ fn is_library_or_v8_data(name: &str) -> bool {
             .any(|word| name.contains(word))
 }
 
-/// Returns the files and directories in the root, except those of the build and hidden ones.
+/// Returns the entries in the root, except for build directories and hidden files.
 fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
     let root = run.root();
     let build = run
@@ -286,9 +299,10 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
     })
 }
 
-/// Returns the engine and the files beside it that it loads, relative to the root. A link counts only if it stays in the
-/// root or with the engine, or leads to a library: otherwise a tree could have any of the user's files sent along.
-fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
+/// Returns the engine and the files next to it that it loads, relative to the root. A symlink is
+/// included only if its target is inside the root, is next to the engine, or is a library.
+/// Otherwise a tree could cause any of the user's files to be sent.
+fn with_loaded_files(root: &Path, engine: &Path) -> Vec<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {
         let known = name
@@ -305,7 +319,7 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
         let is_beside = loaded(Path::new(&*name))
             && real_engine
                 .as_ref()
-                .is_some_and(|it| it.parent() == file.parent());
+                .is_some_and(|engine| engine.parent() == file.parent());
         file.is_file()
             && (is_library
                 || is_beside
@@ -332,7 +346,7 @@ mod tests {
 
     use super::*;
     use crate::SuiteOptions;
-    use crate::kind::EMPTY;
+    use crate::kind::EMPTY_SCRIPT;
     use crate::kit::options::{Listings, Options, Shell};
 
     fn tree() -> tempfile::TempDir {
@@ -358,7 +372,7 @@ mod tests {
         root
     }
 
-    fn inputs(root: &Path, shell: Shell, command_prefix: &str) -> Result<Inputs, Bound> {
+    fn inputs(root: &Path, shell: Shell, command_prefix: &str) -> Result<Inputs, LocalOnly> {
         let options = Options {
             root: root.into(),
             tests: vec!["webkit".into()],
@@ -374,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn what_tests_need_is_the_suite_its_helpers_and_the_engine_with_what_it_loads() {
+    fn what_tests_need_is_the_suite_its_helpers_and_the_engine_with_loaded_files() {
         let root = tree();
         let found = inputs(root.path(), Shell::Path("bin/qjs".into()), "").unwrap();
         assert!(found.native);
@@ -440,7 +454,7 @@ mod tests {
             for engine in engines {
                 let engine = Path::new(engine);
                 let place = inputs.add_outside(engine, &mut dirs);
-                inputs.add_program(engine.to_owned(), &place, Some(EMPTY));
+                inputs.add_program(engine.to_owned(), &place, Some(EMPTY_SCRIPT));
             }
             inputs
         };
@@ -482,8 +496,8 @@ mod tests {
     fn each_engine_shows_that_it_runs_in_its_own_way() {
         let mut inputs = Inputs::default();
         for (path, word) in [
-            ("/r/out/d8", EMPTY),
-            ("/r/out/d8", EMPTY),
+            ("/r/out/d8", EMPTY_SCRIPT),
+            ("/r/out/d8", EMPTY_SCRIPT),
             ("/r/out/inspector-test", "--help"),
         ] {
             let path = Path::new(path);
@@ -505,10 +519,10 @@ mod tests {
     fn what_is_only_here_is_named() {
         let root = tree();
         let bound = |shell, prefix| inputs(root.path(), shell, prefix).unwrap_err();
-        assert_eq!(bound(Shell::Builtin, "rr record"), Bound::Prefix);
+        assert_eq!(bound(Shell::Builtin, "rr record"), LocalOnly::Prefix);
     }
 
-    fn own(root: &Path, suite: &str, toml: &str, shell: Shell) -> Result<Inputs, Bound> {
+    fn own(root: &Path, suite: &str, toml: &str, shell: Shell) -> Result<Inputs, LocalOnly> {
         fs::create_dir_all(root.join("test").join(suite)).unwrap();
         fs::create_dir_all(root.join("tools/testrunner")).unwrap();
         fs::write(root.join("test").join(suite).join("suite.toml"), toml).unwrap();
@@ -572,7 +586,7 @@ mod tests {
             &with("lib/a.js {shell}"),
             Shell::Path("/opt/js".into()),
         );
-        assert_eq!(bound.unwrap_err(), Bound::Argument("/opt/js".into()));
+        assert_eq!(bound.unwrap_err(), LocalOnly::Argument("/opt/js".into()));
     }
 
     /// The build's directory was taken for the fuzzers' engine, and the fuzzers were not sent.

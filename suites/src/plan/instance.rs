@@ -9,11 +9,11 @@ use flotilla_messages::{
 use super::narrow::Exclusion;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
-use crate::kind::{CaseContext, OwnTest, Strictness, TestError, TestFlags, Variant};
+use crate::kind::{CaseContext, Strictness, TestError, TestFlags, UpstreamTest, Variant};
 use crate::kit::option_groups::{Filter, Framework};
 use crate::syntax::filter::TestProperty;
 
-/// What tells an instance from the others of its test. It is packed into the low 16 bits of a
+/// Distinguishes an instance from the other instances of its test. Packed into the low 16 bits of a
 /// [`CaseId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InstanceKey {
@@ -33,7 +33,8 @@ impl InstanceKey {
         second_phase: false,
     };
     const BASE_BITS: u16 = u16::MAX;
-    /// The maximum number of selected variants, so that a variant's index fits into an id beside the two other bits.
+    /// The maximum number of selected variants, so that a variant's index fits into an id along
+    /// with the two flag bits.
     pub const MAX_VARIANTS: usize = 1 << 13;
 
     /// Creates the instance of a test in a variant.
@@ -56,7 +57,8 @@ impl InstanceKey {
         CaseId(u64::from(test) << 16 | u64::from(bits))
     }
 
-    /// Splits an id into the test's number and the instance. Returns `None` if the number needs more than 32 bits.
+    /// Splits an id into the test's number and the instance. Returns `None` if the number needs
+    /// more than 32 bits.
     pub fn from_id(id: CaseId) -> Option<(u32, Self)> {
         let test = u32::try_from(id.0 >> 16).ok()?;
         let bits = (id.0 & 0xffff) as u16;
@@ -67,8 +69,9 @@ impl InstanceKey {
         Some((test, instance))
     }
 
-    /// True if this is the reverse half of a FAIL_PHASE_ONLY test. If a test has both a sloppy and a strict half, V8's
-    /// generator omits the phase from the sloppy half's id, so that its second phase equals the first.
+    /// Whether this is the run of a FAIL_PHASE_ONLY test in which the phase check is reversed. If a
+    /// test runs in both sloppy and strict mode, V8's generator omits the phase from the sloppy
+    /// instance's id, so that instance's second phase is the same as its first.
     pub fn is_reverse(self, strictness: Strictness) -> bool {
         self.second_phase && (self.strict || strictness != Strictness::Both)
     }
@@ -77,19 +80,20 @@ impl InstanceKey {
 /// A selected test that exists, and the reason if it is skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Identifies the test. [`Cases::case`](flotilla_messages::Cases::case) also makes the cases of skipped tests. A test that is skipped before
-    /// variants has an empty variant name, and an id without a variant.
+    /// Identifies the test. [`Cases::case`](flotilla_messages::Cases::case) also builds cases for
+    /// skipped tests. A test that is skipped before variants are applied has an empty variant name
+    /// and an id without a variant.
     pub id: CaseId,
-    /// True if the test is marked HEAVY.
+    /// Whether the test is marked HEAVY.
     pub heavy: bool,
     /// The reason why the test will not run, or `None` if it will.
     pub skipped: Option<Skip>,
 }
 
-/// The kind of reason that leaves a test out.
+/// Why a test is skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SkipReason {
-    /// A rule says SKIP.
+    /// A rule marks it SKIP.
     Rule,
     /// A rule skips one of its features.
     Feature,
@@ -99,16 +103,16 @@ pub enum SkipReason {
     PassFail,
     /// The option `--flaky-tests`.
     Flaky,
-    /// test262 by itself: the host, or `--features`.
-    SkippedByHost,
-    /// The build, which can run no test of the suite.
+    /// test262 only: the host, or `--features`.
+    SourceSkip,
+    /// The build cannot run any test in the suite.
     Build,
 }
 
-/// Whether the history of earlier runs counts.
+/// Whether filters take the history of earlier runs into account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Past {
-    Known,
+pub enum HistoryUse {
+    Used,
     Ignored,
 }
 
@@ -117,19 +121,20 @@ pub enum Past {
 pub struct Instance<'a> {
     pub test: Test<'a>,
     pub key: InstanceKey,
-    /// The words that the expectations have for this instance.
+    /// The keywords that the expectations assign to this instance.
     pub outcomes: Outcomes,
-    /// The instance as the tree's own runner has described it, if it has.
-    pub own: Option<&'a OwnTest>,
+    /// The upstream runner's description of the instance, if it was queried.
+    pub upstream: Option<&'a UpstreamTest>,
 }
 
 impl<'a> Instance<'a> {
-    /// Returns the number by which the run knows the instance.
+    /// Returns the instance's id within the run.
     pub fn id(self) -> CaseId {
         self.key.id(self.test.index)
     }
 
-    /// Returns the instance's variant; `None` for a test that is skipped before it has variants.
+    /// Returns the instance's variant, or `None` for a test that is skipped before variants are
+    /// applied.
     pub fn variant(self) -> Option<&'a Variant> {
         self.test.tree.variants.get(self.key.variant?)
     }
@@ -150,17 +155,18 @@ impl<'a> Instance<'a> {
         }
     }
 
-    /// Returns the flags that the expectations give to the instance.
+    /// Returns the flags that the expectations add to the instance.
     fn status_flags(self) -> Vec<String> {
         let Self { test, key, .. } = self;
         let status = &test.suite.status;
         let mut flags = status.flags(test.subject(), key.variant, key.strict);
-        if self.own.is_some() {
-            // The runner's command has those of the suite's own status file, which come first.
+        if self.upstream.is_some() {
+            // The upstream runner's command already includes the flags from the suite's status
+            // file, which are listed first.
             flags.drain(..status.own.flags(test.name, key.variant).len());
         }
         if status.has_feature_flags() {
-            let of_features = test.ask(|source| status.feature_flags(source.features()));
+            let of_features = test.with_source(|source| status.feature_flags(source.features()));
             flags.extend(of_features.unwrap_or_default());
         }
         flags
@@ -173,13 +179,13 @@ impl<'a> Instance<'a> {
             .settings(self.test.subject(), self.key.variant, self.key.strict)
     }
 
-    /// Returns the rule that gives the instance any of these outcomes.
-    pub fn rule_with(self, words: Outcomes) -> Option<AppliedRule<'a>> {
+    /// Returns the rule that assigns any of these outcomes to the instance.
+    pub fn rule_with(self, outcomes: Outcomes) -> Option<AppliedRule<'a>> {
         self.test.suite.status.why(
             self.test.subject(),
             self.key.variant,
             self.key.strict,
-            words,
+            outcomes,
         )
     }
 
@@ -220,7 +226,8 @@ impl<'a> Instance<'a> {
         id
     }
 
-    /// Returns the part of the stable id by which V8 assigns shards, such as `mjsunit/a.VariantProc-stress-1`.
+    /// Returns the part of the stable id by which V8 assigns shards, such as
+    /// `mjsunit/a.VariantProc-stress-1`.
     pub fn id_up_to_variant(self) -> String {
         let test = self.test;
         let mut id = test.full_name();
@@ -234,7 +241,7 @@ impl<'a> Instance<'a> {
         if self.key.strict {
             id.push_str("strict-");
         }
-        // V8 numbers the variants of each test by themselves, not those of the run.
+        // V8 numbers the variants per test, not per run.
         let number = test
             .variants()
             .take_while(|&earlier| Some(earlier) < self.key.variant)
@@ -246,15 +253,15 @@ impl<'a> Instance<'a> {
         id
     }
 
-    /// Returns what the scheduler needs to know about the instance.
+    /// Returns the scheduler's entry for the instance.
     pub fn entry(self) -> Entry {
         Entry {
             id: self.id(),
             build: 0,
             slow: self.test.tree.is_slow(self.outcomes),
             heavy: self.outcomes.has(Outcomes::HEAVY),
-            serial: match self.own {
-                Some(own) => own.has("serial execution"),
+            serial: match self.upstream {
+                Some(upstream) => upstream.has("serial execution"),
                 None => self.test.suite.info.is_serial,
             },
             group: self.settings().test_group(),
@@ -263,7 +270,7 @@ impl<'a> Instance<'a> {
         }
     }
 
-    /// Returns what a listing needs to know about the instance.
+    /// Returns the listing's entry for the instance.
     pub fn listed(self) -> Listed {
         Listed {
             id: self.id(),
@@ -272,7 +279,7 @@ impl<'a> Instance<'a> {
         }
     }
 
-    /// Returns why the instance's outcomes leave it out, if they do.
+    /// Returns why the instance's outcomes cause it to be skipped, if they do.
     pub fn skip_reason(self) -> Option<SkipReason> {
         let Test {
             tree, suite, name, ..
@@ -281,9 +288,10 @@ impl<'a> Instance<'a> {
         if !tree.run.rules.is_newer || reason == SkipReason::Rule {
             return Some(reason);
         }
-        // In a tree that is newer than the known versions, some rules have conditions that cannot be evaluated. If such a rule
-        // might give the test the outcomes that an option selects, the test runs: too many tests are better than too few.
-        let possible = self.outcomes | suite.status.own.may(name, self.key.variant);
+        // In a tree that is newer than the known versions, some rules have conditions that cannot
+        // be evaluated. If such a rule might give the test the outcomes that an option selects, the
+        // test runs: too many tests are better than too few.
+        let possible = self.outcomes | suite.status.own.possible_outcomes(name, self.key.variant);
         let options = &tree.run.options;
         let may_be_selected = match reason {
             SkipReason::Slow => options.select.slow() == Filter::Run && tree.is_slow(possible),
@@ -299,7 +307,7 @@ impl<'a> Instance<'a> {
             Some(_) => self.skip_reason(),
             None => test
                 .skipped_before_variants()
-                .or_else(|| test.skipped_by_host().map(|_| SkipReason::SkippedByHost))
+                .or_else(|| test.source_skip().map(|_| SkipReason::SourceSkip))
                 .or_else(|| test.tree.skip_reason(self.outcomes)),
         };
         let mut skip = Skip {
@@ -312,12 +320,13 @@ impl<'a> Instance<'a> {
             reason @ (SkipReason::Rule | SkipReason::Feature) => {
                 let rule = match reason {
                     SkipReason::Feature => test.feature_rule(),
-                    _ => self.rule_with(test.tree.skip_words()),
+                    _ => self.rule_with(test.tree.skip_outcomes()),
                 };
                 if let Some(rule) = rule {
                     skip.rule = rule.rule.into();
                     skip.condition = rule.condition.into();
-                    // A test's own name may skip it, which is on no line.
+                    // A test can be skipped because of its name, in which case the rule has no
+                    // line.
                     skip.place = (rule.line > 0).then(|| (rule.file.to_owned(), rule.line));
                     skip.reason = rule.reason.map(String::from);
                 }
@@ -327,9 +336,9 @@ impl<'a> Instance<'a> {
                 skip.rule = option("--pass-fail-tests", options.select.pass_fail());
             }
             SkipReason::Flaky => skip.rule = option("--flaky-tests", Filter::Skip),
-            SkipReason::SkippedByHost => {
+            SkipReason::SourceSkip => {
                 skip.rule = test
-                    .skipped_by_host()
+                    .source_skip()
                     .map(|skipped| skipped.reason)
                     .unwrap_or_default();
             }
@@ -340,11 +349,12 @@ impl<'a> Instance<'a> {
         Some(skip)
     }
 
-    /// Whether `--exclude` and `--filter` leave the instance in.
+    /// Whether the instance passes `--exclude` and `--filter`.
     ///
-    /// A condition that cannot be decided counts as true: one on the variant, for a test that is skipped before it has
-    /// variants, and one on the history, if the past is ignored.
-    pub fn passes_filters(self, past: Past) -> bool {
+    /// A condition that cannot be evaluated does not exclude the instance. This applies to a
+    /// variant condition for a test that is skipped before variants are applied, and to a history
+    /// condition with [`HistoryUse::Ignored`].
+    pub fn passes_filters(self, history: HistoryUse) -> bool {
         let test = self.test;
         let narrowing = &test.tree.narrowing;
         if !narrowing.by_instance {
@@ -356,7 +366,8 @@ impl<'a> Instance<'a> {
         let has = |property: &TestProperty| match property {
             TestProperty::Variant(pattern) => match self.variant_name() {
                 Some(variant) => Some(pattern.matches(variant)),
-                // The test would run in some of the run's variants, but in no others.
+                // The test has no variant yet. The result is unknown if any of the run's variants
+                // matches, and false otherwise.
                 None if test
                     .tree
                     .variants
@@ -370,7 +381,7 @@ impl<'a> Instance<'a> {
             TestProperty::Slow => Some(test.tree.is_slow(self.outcomes)),
             TestProperty::Heavy => Some(self.outcomes.has(Outcomes::HEAVY)),
             TestProperty::Expected(outcome) => Some(self.expects(*outcome)),
-            TestProperty::FailedLast if past == Past::Ignored => None,
+            TestProperty::FailedLast if history == HistoryUse::Ignored => None,
             TestProperty::FailedLast => Some(
                 narrowing
                     .facts
@@ -382,11 +393,12 @@ impl<'a> Instance<'a> {
         !narrowing.exclusions.iter().any(excludes) && narrowing.may_select(&has)
     }
 
-    /// Whether an outcome is as expected. Reads the source only if that can change the answer.
+    /// Whether an outcome is expected. Reads the source only if that can change the result.
     fn expects(self, outcome: Outcome) -> bool {
         let stated = self.outcomes.expected(self.key.strict).contains(&outcome);
-        // Flags that contradict each other replace the stated outcomes by FAIL. That changes nothing if FAIL is asked for and
-        // stated, or if another outcome is asked for and not stated. The number fuzzer adds outcomes of its own.
+        // Contradictory flags replace the stated outcomes with FAIL. That cannot change the answer
+        // if `outcome` is FAIL and is stated, or if it is another outcome and is not stated. The
+        // number fuzzer adds more outcomes.
         if stated == (outcome == Outcome::Fail) && !self.is_fuzzed() {
             return stated;
         }
@@ -394,7 +406,8 @@ impl<'a> Instance<'a> {
             .map_or(stated, |case| case.expectation.outcomes.contains(&outcome))
     }
 
-    /// Whether a predictable build lists the instance. A skipped one stays in, so that it is reported as skipped.
+    /// Whether a predictable build lists the instance. A skipped instance is kept, so that it is
+    /// reported as skipped.
     pub fn suits_predictable_build(self) -> bool {
         let test = self.test;
         if self.outcomes.has(Outcomes::SKIP) && !test.tree.run.options.select.run_skipped {
@@ -403,12 +416,12 @@ impl<'a> Instance<'a> {
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
         !test.suite.info.is_unpredictable
             && test
-                .ask(|source| source.is_predictable(&self.context(&expects)))
+                .with_source(|source| source.is_predictable(&self.context(&expects)))
                 .unwrap_or(true)
     }
 
-    /// Whether the number fuzzer's expectations apply. They apply to all instances that run (V8 13.3
-    /// `standard_runner.py`: `_create_expectation_proc`).
+    /// Whether the number fuzzer's expectations apply. They apply to all instances that run (V8
+    /// 13.3 `standard_runner.py`: `_create_expectation_proc`).
     fn is_fuzzed(self) -> bool {
         self.test.tree.run.options.v8.framework == Framework::NumFuzzer && self.runs()
     }
@@ -418,7 +431,7 @@ impl<'a> Instance<'a> {
         self.key.variant.is_some() && self.test.tree.skip_reason(self.outcomes).is_none()
     }
 
-    /// Makes the instance's test case.
+    /// Builds the instance's test case.
     ///
     /// # Errors
     /// The instance cannot run.
@@ -433,8 +446,8 @@ impl<'a> Instance<'a> {
         };
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
         let context = self.context(&expects);
-        let case = match self.own {
-            Some(own) => suite.kind.follow(own, context),
+        let case = match self.upstream {
+            Some(upstream) => suite.kind.case_from_upstream(upstream, context),
             None => self
                 .test
                 .prepared()
@@ -459,7 +472,7 @@ impl<'a> Instance<'a> {
         Ok(case)
     }
 
-    /// Returns the inputs from which the suite's kind makes the case.
+    /// Returns the inputs from which the suite's kind builds the case.
     fn context(self, expects: &'a dyn Fn(Option<TestFlags<'_>>) -> Expectation) -> CaseContext<'a> {
         let test = self.test;
         CaseContext {
@@ -481,7 +494,8 @@ impl<'a> Instance<'a> {
         }
     }
 
-    /// Returns the expectation for the instance with these flags. Without flags, contradictions between them are not checked.
+    /// Returns the expectation for the instance with these flags. Without flags, contradictions
+    /// between them are not checked.
     pub fn expectation(self, flags: Option<TestFlags<'_>>) -> Expectation {
         let Test {
             tree, suite, name, ..
@@ -497,21 +511,24 @@ impl<'a> Instance<'a> {
             outcomes = vec![Outcome::Fail];
         } else if self.outcomes.has(fails) {
             reason = self.rule_with(fails).map(|rule| rule.to_string());
-            if reason.is_none() && self.own.is_some() {
-                reason = Some("The tree's own runner expects this, for example of flags that contradict each other.".into());
+            if reason.is_none() && self.upstream.is_some() {
+                reason = Some(
+                    "The upstream runner expects this, for example because of contradictory flags."
+                        .into(),
+                );
             }
         }
         // The number fuzzer tolerates timeouts and passes (V8 13.3 `testproc/expectation.py`).
         if self.is_fuzzed() {
-            for forgiven in [Outcome::Timeout, Outcome::Pass] {
-                if !outcomes.contains(&forgiven) {
-                    outcomes.push(forgiven);
+            for tolerated in [Outcome::Timeout, Outcome::Pass] {
+                if !outcomes.contains(&tolerated) {
+                    outcomes.push(tolerated);
                 }
             }
         }
         let status = &suite.status.own;
-        let doubt = match status.doubt(name, self.key.variant) {
-            _ if self.own.is_some() => suite.doubt.clone(),
+        let doubt = match status.uncertain_rule(name, self.key.variant) {
+            _ if self.upstream.is_some() => suite.doubt.clone(),
             Some((rule, unknown)) => Some(format!(
                 "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
                 rule.rule,
@@ -529,7 +546,7 @@ impl<'a> Instance<'a> {
     }
 }
 
-/// Gives a command the caller's LANG, in a run that sets another one for V8's tests.
+/// Restores the caller's LANG for a command, in a run that overrides it for V8's tests.
 fn set_lang(env: &mut BTreeMap<String, String>, unset_env: &mut Vec<String>, lang: Option<&str>) {
     const LANG: &str = "LANG";
     if !env.contains_key(LANG) && !unset_env.iter().any(|name| name == LANG) {

@@ -1,4 +1,5 @@
-//! Finds out which layout a tree has, and reads it. Nothing else outside their own modules names V8 or Node.js.
+//! Detects and reads a tree's layout. This is where the planner dispatches to the V8 and Node.js
+//! modules.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use flotilla_os::PathExt;
 
 use crate::files::select::Selector;
 use crate::kind::{Layout, Loader, RunFacts, RunnerQuery, TestFlags, any_suite};
-use crate::kit::error::{OpenError, OwnRunnerError, ReadError};
+use crate::kit::error::{OpenError, ReadError, UpstreamRunnerError};
 use crate::kit::option_groups::{NodeOptions, V8Options};
 use crate::kit::options::Options;
 use crate::node::NodeTree;
@@ -18,15 +19,16 @@ use crate::{custom, node, plain, test262, v8, wpt};
 
 /// The file with which users describe a suite that no other kind recognizes.
 pub const SUITE_FILE: &str = custom::FILE;
-/// The file with the settings of a tree. It marks a root.
+/// The tree's settings file, which also marks its root.
 pub const SETTINGS_FILE: &str = "runner.toml";
 
 impl Layout {
     /// Returns the layout of the tree in `root`. `test_root` is the value of `--test-root`.
     ///
-    /// Only the tree's own files count: no other option, no build and no further suite changes it.
+    /// The layout depends only on the tree's files. Other options, builds and additional suites do
+    /// not change it.
     pub fn at(root: &Path, test_root: Option<&Path>) -> Self {
-        // Node has files called `testcfg.py` too.
+        // Check for Node first, because it also has files called `testcfg.py`.
         if node::is_root(root) {
             Self::Node
         } else if v8::is_root(root) || has_v8_suites(root, test_root) {
@@ -41,7 +43,7 @@ impl Layout {
         match self {
             Self::Plain => false,
             Self::V8 => {
-                keys::<V8Options>().iter().any(|own| own == key)
+                keys::<V8Options>().iter().any(|other| other == key)
                     && !V8Options::FOR_OWN_SUITES.contains(&key)
             }
             Self::Node => NodeOptions::FOR_ALL_SUITES.contains(&key),
@@ -72,9 +74,10 @@ impl Checkout {
                         let dir = options.root.join(&options.outdir);
                         options.root.list(&dir).map_err(ReadError::at(&dir))?;
                     }
-                    // A build of V8 provides its programs, but neither flags nor variables.
+                    // A plain project may use the programs of a V8 build, but not its flags or
+                    // variables.
                     let mut build_dir = None;
-                    if options.uses_own_engine() {
+                    if options.uses_tree_engine() {
                         build_dir = v8::find_build(&options)?.map(|build| build.dir);
                     }
                     Self::Plain(Arc::new(plain::facts(options, build_dir)?))
@@ -92,7 +95,7 @@ impl Checkout {
         }
     }
 
-    /// Returns the loader of the checkout's own suites.
+    /// Returns the loader for the suites that come with the checkout.
     pub fn loader(&self) -> Option<&dyn Loader> {
         match self {
             Self::Plain(_) => None,
@@ -101,7 +104,8 @@ impl Checkout {
         }
     }
 
-    /// Returns the checkout as one of V8, which alone has tables that can be misread, and flags that contradict each other.
+    /// Returns the checkout if it is V8's. Only V8 has tables that can be misread and flags that
+    /// can contradict each other.
     pub fn v8(&self) -> Option<&V8Tree> {
         match self {
             Self::V8(tree) => Some(tree),
@@ -109,38 +113,41 @@ impl Checkout {
         }
     }
 
-    /// Returns why the engine refuses these flags in this variant, if it does. The test is then expected to fail.
+    /// Returns why the engine rejects these flags in this variant, if it does. The test is then
+    /// expected to fail.
     pub fn contradiction(&self, variant: Option<&str>, flags: TestFlags<'_>) -> Option<String> {
         self.v8()?.conflicts.reason(variant, flags)
     }
 
-    /// Returns the question that makes the checkout's own runner list the selected tests.
+    /// Returns the query that makes the upstream runner list the selected tests.
     ///
     /// # Errors
-    /// The checkout has no runner that can be asked.
-    pub fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+    /// Fails if the checkout has no runner that can be queried.
+    pub fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, UpstreamRunnerError> {
         match self {
-            Self::Plain(_) => Err(OwnRunnerError::Missing),
+            Self::Plain(_) => Err(UpstreamRunnerError::Missing),
             Self::V8(tree) => tree.query(selectors),
             Self::Node(tree) => Ok(tree.query()),
         }
     }
 
-    /// Returns the question whose answer takes the place of our own reading, for the suites of these selectors. The
-    /// runner lists at least the selected tests, and leaves shards and filters to the planner.
+    /// Returns the query whose result replaces our native listing for the suites of these
+    /// selectors. The runner lists at least the selected tests, and leaves sharding and filtering
+    /// to the planner.
     ///
     /// # Errors
-    /// Why the runner cannot answer in this run, in words for users.
-    pub fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+    /// Returns a user-facing reason if the runner cannot be queried in this run.
+    pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
         match self {
-            Self::Plain(_) => Err("the tree has no runner"),
-            Self::V8(tree) => tree.question(selectors),
-            Self::Node(tree) => tree.question(selectors),
+            Self::Plain(_) => Err("the checkout has no upstream runner"),
+            Self::V8(tree) => tree.listing_query(selectors),
+            Self::Node(tree) => tree.listing_query(selectors),
         }
     }
 }
 
-/// Returns the topic of `runner help` for the suites that a tree has without any settings; `None` if it has none.
+/// Returns the `runner help` topic for the suites that a tree has without any settings, or `None`
+/// if it has none.
 pub fn guide(root: &Path) -> Option<&'static str> {
     match Layout::at(root, None) {
         Layout::Node => Some("node"),
@@ -152,20 +159,22 @@ pub fn guide(root: &Path) -> Option<&'static str> {
     }
 }
 
-/// Returns the nearest directory, from `start` upwards, that has a [`SETTINGS_FILE`] or suites of any kind.
+/// Returns the nearest directory, from `start` upwards, that contains a [`SETTINGS_FILE`] or suites
+/// of any kind.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
     let is_root =
         |dir: &&Path| dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide(dir).is_some();
     start.ancestors().find(is_root).map(Path::to_path_buf)
 }
 
-/// Returns a tree's directory of suites, relative to its root: `test`, unless that has no suite and `tests` has a custom one.
-/// If neither has one, and either is itself a custom suite, it is the root.
+/// Returns a tree's test root, relative to its root. This is `test`, unless that contains no suite
+/// and `tests` contains a custom one. If neither contains a suite but one of them is itself a
+/// custom suite, it is the root.
 pub fn default_test_root(root: &Path) -> &'static str {
-    let is_itself_one = |name| custom::is_suite(&root.join(name), name);
+    let is_custom_suite = |name| custom::is_suite(&root.join(name), name);
     let other = if any_suite(&root.join("tests"), custom::is_suite) {
         "tests"
-    } else if is_itself_one("test") || is_itself_one("tests") {
+    } else if is_custom_suite("test") || is_custom_suite("tests") {
         ""
     } else {
         return "test";
@@ -177,12 +186,14 @@ pub fn default_test_root(root: &Path) -> &'static str {
     }
 }
 
-/// Whether a tree's directory of suites contains one in V8's format. `test_root` is the value of `--test-root`.
+/// Whether a tree's test root contains a suite in V8's format. `test_root` is the value of
+/// `--test-root`.
 fn has_v8_suites(root: &Path, test_root: Option<&Path>) -> bool {
     let dir = match test_root {
         Some(named) => named,
         None => match default_test_root(root) {
-            // The root only stands in because `test` is itself a suite. Its other directories are not meant as suites.
+            // The root is only the test root because `test` is itself a suite. Its other
+            // directories are not suites.
             "" => return false,
             found => found.as_ref(),
         },
@@ -199,7 +210,7 @@ fn is_suite(dir: &Path, name: &str) -> bool {
     custom::is_suite(dir, name) || node::is_suite(dir) || is_v8_suite(dir, name)
 }
 
-/// Returns the suite that an existing file belongs to, in whatever tree it lies. No program is run to find that out.
+/// Returns the suite that an existing file belongs to, in any tree. Does not run any program.
 pub fn suite_of_file(file: &Path) -> Option<String> {
     let file = file.real_path().ok().filter(|file| file.is_file())?;
     let name_of = |path: &Path| {
@@ -218,11 +229,12 @@ pub fn suite_of_file(file: &Path) -> Option<String> {
         {
             return Some(test262::SUITE.into());
         }
-        // A checkout of WPT may be the root itself, with the project's reports in it.
+        // Accept only scripts, because a WPT checkout may be the root itself and contain the
+        // project's reports.
         if file.extension().is_some_and(|end| end == "js") && wpt::is_root(dir) {
             return Some(wpt::SUITE.into());
         }
-        // The tests of a custom suite may lie elsewhere in its tree.
+        // The tests of a custom suite may be elsewhere in its tree.
         let suites = fs::read_dir(dir.join(default_test_root(dir))).ok()?;
         let mut suites = suites.flatten().map(|entry| entry.path());
         suites
@@ -231,8 +243,8 @@ pub fn suite_of_file(file: &Path) -> Option<String> {
     })
 }
 
-/// Returns whether the directory `suites`, which contains a tree's suites, has one called `name`. Looks only at which
-/// files are there, so that the tree need not be one that can be opened.
+/// Returns whether the test root `suites` contains a suite called `name`. Only checks which files
+/// exist, so this works even if the tree cannot be opened.
 pub fn has_suite(suites: &Path, name: &str) -> bool {
     is_suite(&suites.join(name), name)
 }

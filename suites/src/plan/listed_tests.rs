@@ -1,5 +1,6 @@
-//! What a plain list says of some tests, and in which variants and modes the tree has these tests. So a list can be written
-//! anew after a run without losing what it says of variants and modes that did not run.
+//! Finds the entries of a plain list that match some tests, and the variants and modes that the
+//! tree has for those tests. This lets a list be rewritten after a run without losing its entries
+//! for variants and modes that did not run.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,38 +25,39 @@ pub struct TestPart {
 /// A test with the entries of a list that match it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListedTest {
-    /// How a list names this test and no other.
+    /// The name that identifies exactly this test in a list.
     pub name: String,
     /// All variants and modes in which the tree can run the test, whether selected or not.
     pub parts: BTreeSet<TestPart>,
     /// The entries, in the list's order.
     pub entries: Vec<ListedEntry>,
-    /// The numbers, from 1, of the lines about subtests of this test alone. They are not among the entries.
+    /// The 1-based numbers of the lines for this specific test's subtests. They are not included in
+    /// `entries`.
     pub subtest_lines: Vec<usize>,
-    /// Whether a list in the format of an engine's own runner has an entry for it.
+    /// Whether a list in the format of an engine's upstream runner has an entry for the test.
     pub is_imported: bool,
 }
 
 /// An entry of a list, as it applies to one test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedEntry {
-    /// The entry's line, from 1.
+    /// The entry's 1-based line number.
     pub line: usize,
     /// The test or the pattern on that line.
     pub text: String,
-    /// The variants and modes of the test that it covers.
+    /// The variants and modes of the test that the entry covers.
     pub parts: BTreeSet<TestPart>,
-    /// Whether it is about this test alone.
+    /// Whether the entry matches only this test.
     pub names_test: bool,
-    /// Whether it also names the variant, and so overrides entries that do not.
+    /// Whether the entry also specifies the variant, and therefore overrides entries that do not.
     pub names_variant: bool,
-    /// Whether it skips the test.
+    /// Whether the entry skips the test.
     pub skips: bool,
-    /// Whether it has an outcome, and not only markers.
+    /// Whether the entry has an outcome, and not only markers.
     pub decides: bool,
 }
 
-/// Formats the part as printed names have it: `default, strict`.
+/// Formats the part as in printed names: `default, strict`.
 impl fmt::Display for TestPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
@@ -67,8 +69,8 @@ impl fmt::Display for TestPart {
     }
 }
 
-/// Returns the key of a test, from its full name and the detail of its printed name. Node's `a.js` and `a.mjs` have one
-/// name, but two keys.
+/// Returns the key of a test, from its full name and the detail of its printed name. Node's `a.js`
+/// and `a.mjs` share a name but have different keys.
 pub fn listed_key(path: &str, detail: Option<&str>) -> String {
     if detail.is_some_and(|detail| detail.split(',').next() == Some("mjs")) {
         format!("{path}.mjs")
@@ -78,7 +80,7 @@ pub fn listed_key(path: &str, detail: Option<&str>) -> String {
 }
 
 impl Products {
-    /// Returns whether the `index`th file of `--expectations` is a plain list of our own.
+    /// Returns whether the `index`th `--expectations` file is a plain list in Flotilla's format.
     pub fn is_plain_list(&self, index: usize) -> bool {
         self.first()
             .given
@@ -86,8 +88,8 @@ impl Products {
             .is_some_and(|file| file.plain && !file.is_imported)
     }
 
-    /// Returns those of these tests (see [`listed_key`]) that are selected, with the entries of the `index`th file of
-    /// `--expectations`, if there is one. Reads the sources of test262 tests.
+    /// Returns the selected tests among `tests` (see [`listed_key`]), with their entries in the
+    /// `index`th `--expectations` file, if given. Reads the sources of test262 tests.
     pub fn listed_tests(
         &self,
         index: Option<usize>,

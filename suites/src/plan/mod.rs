@@ -1,21 +1,23 @@
-//! From a tree on disk to test cases, for suites of any kind.
+//! Turns a tree on disk into test cases, for suites of any kind.
 //!
-//! [`open`] reports everything that is wrong with a tree before a test runs. It reads the tree by
-//! one of the [`project`], lets [`choose`] resolve what the user typed into suites and selectors, and
-//! opens those suites. If their Python is not known, the tree's own runner gives an [`answer`].
-//! The result is a [`Tree`](tree::Tree). At first use it walks its suites into
-//! a compact table ([`test_files`]), less what [`narrow`] takes away. Each row of that table is a
+//! [`open`] reports every problem with a tree before any test runs. It reads the tree as a
+//! [`project`], uses [`choose`] to resolve the user's arguments to suites and selectors, and opens
+//! those suites. If a suite's Python code is not recognised, the upstream runner is queried; see
+//! [`upstream_suite`].
+//!
+//! The result is a [`Tree`](tree::Tree). On first use, it walks its suites to build a compact table
+//! ([`test_files`]), without the tests that [`narrow`] removes. Each row of that table is a
 //! [`test`](mod@test), which has an [`instance`] for each variant and mode. Instances are what a
-//! [`shard`] divides and what becomes a test case. [`products`] combines the trees of several
-//! builds, and [`repeats`] their tests.
+//! [`shard`] selects, and each one becomes a test case. [`products`] combines the trees of several
+//! builds, and [`repeats`] repeats their tests.
 //!
 //! The other modules answer questions about an opened tree, such as its [`description`], the
 //! [`inputs`] that another machine needs, and the [`provenance`] of a test's flags and
 //! expectations. The lister and all threads that run tests share an opened tree.
 
-mod answer;
 pub mod choose;
 pub mod description;
+mod upstream_suite;
 
 mod engines;
 pub mod inputs;
@@ -27,7 +29,6 @@ pub mod listed_tests;
 
 mod narrow;
 mod open;
-pub mod own_listing;
 mod paths;
 pub mod products;
 mod project;
@@ -39,3 +40,4 @@ mod test;
 mod test_files;
 pub mod tree;
 mod unused;
+pub mod upstream_listing;

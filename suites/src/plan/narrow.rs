@@ -1,9 +1,9 @@
-//! What `--exclude` and `--filter` take away from the tests that TESTS select, and which of these
-//! texts match nothing.
+//! Applies `--exclude` and `--filter` to the tests that TESTS selects, and finds the arguments that
+//! match nothing.
 //!
-//! Each test is looked at as early as possible: a suite before it is opened, a test when it is
-//! found, and its instances only if the decision depends on them. A run without these options does
-//! none of this.
+//! Tests are filtered as early as possible: a suite before it is opened, a test when it is
+//! discovered, and its instances only if the decision depends on them. A run without these options
+//! skips all of this.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -24,39 +24,39 @@ use crate::syntax::filter::{FilterError, NamePattern, TestFilter, TestProperty};
 /// One selector of `--exclude`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exclusion {
-    /// The tests that are left out.
+    /// The tests to exclude.
     pub selector: Selector,
-    /// The only variation of them that is left out, such as `stress`; `None`: all.
+    /// The only variation to exclude, such as `stress`, or `None` to exclude all.
     pub variation: Option<String>,
 }
 
 impl Exclusion {
-    /// Whether the selector is the name of this very test.
+    /// Whether the selector is exactly this test's name.
     pub fn names(&self, test: Test<'_>) -> bool {
         self.selector.suite == test.suite.name
             && matches!(&self.selector.pattern, Pattern::Exact(name) if name == test.name)
     }
 
-    /// Returns the only variant that is left out, if not all are.
+    /// Returns the only excluded variant, or `None` if all are excluded.
     pub fn variant(&self) -> Option<&str> {
         self.variation.as_deref()?.split(',').next()
     }
 }
 
-/// What a run's `--exclude` and `--filter` take away.
+/// The state of a run's `--exclude` and `--filter` options.
 #[derive(Debug, Default)]
 pub struct Narrowing {
     /// The selectors of `--exclude`.
     pub exclusions: Vec<Exclusion>,
-    /// The expressions, each of which a test must match.
+    /// The filter expressions. A test must match all of them.
     pub filters: Vec<TestFilter>,
-    /// What the expressions ask that the tree does not know.
+    /// The facts that the filters need and the tree cannot provide.
     pub facts: Arc<FilterFacts>,
-    /// The suites that were not opened, because none of their tests is left.
+    /// The suites that were not opened because all their tests are excluded.
     pub dropped: BTreeSet<String>,
-    /// Whether a filter left out any of these, and not `--exclude`.
+    /// Whether any of those suites was dropped by a filter rather than by `--exclude`.
     pub any_filtered: bool,
-    /// Whether tests must be looked at by instance.
+    /// Whether each instance must be checked separately.
     pub by_instance: bool,
 }
 
@@ -64,7 +64,8 @@ impl Narrowing {
     /// Reads the options.
     ///
     /// # Errors
-    /// A filter names a suite or a variant that does not exist. `known` are the suites that exist.
+    /// Fails if a filter refers to a suite or variant that does not exist. `known` are the existing
+    /// suites.
     pub fn new(
         run: &RunFacts,
         exclusions: Vec<Exclusion>,
@@ -103,9 +104,9 @@ impl Narrowing {
         })
     }
 
-    /// Reads each text of `--exclude` as a printed name where that is possible, as for TESTS: `s/a (stress)` is the test
-    /// `s/a` in that variant, and the test that is itself called `a (stress)` only if there is no such variant of another
-    /// one. `variants` are the selected ones.
+    /// Interprets each `--exclude` argument as a printed name where possible, as for TESTS: `s/a
+    /// (stress)` means the test `s/a` in that variant, and only means a test literally called `a
+    /// (stress)` if there is no such variant. `variants` are the selected variants.
     pub fn prefer_printed_names(&mut self, suites: &[Suite], variants: &[&str]) {
         let is_printed = |one: &&Exclusion| {
             let Pattern::Exact(name) = &one.selector.pattern else {
@@ -127,13 +128,14 @@ impl Narrowing {
             .retain(|one| one.variation.is_some() || !printed.contains(&one.selector.text));
     }
 
-    /// True if there are no such options.
+    /// Whether neither option was given.
     pub fn is_empty(&self) -> bool {
         self.exclusions.is_empty() && self.filters.is_empty()
     }
 
-    /// Returns whether any test of a suite may be left. If not, the suite need not be opened.
-    pub fn may_leave(&mut self, suite: &str) -> bool {
+    /// Returns whether any test in a suite may remain. If not, records the suite as dropped, and it
+    /// need not be opened.
+    pub fn keeps_suite(&mut self, suite: &str) -> bool {
         let is_whole = |one: &Exclusion| {
             one.variation.is_none()
                 && one.selector.suite == suite
@@ -152,12 +154,12 @@ impl Narrowing {
         !excluded && !filtered
     }
 
-    /// True if a suite was not opened, because none of its tests is left.
+    /// Whether a suite was not opened because all its tests are excluded.
     pub fn is_dropped(&self, suite: &str) -> bool {
         self.dropped.contains(suite)
     }
 
-    /// Returns the filter for the tests of a suite that are left out in all variations.
+    /// Returns the filter for a suite's tests that are excluded in all variations.
     pub fn excluded(&self, suite: &str) -> NameFilter {
         let of_suite =
             |(_, one): &(usize, &Exclusion)| one.selector.suite == suite && one.variation.is_none();
@@ -171,7 +173,8 @@ impl Narrowing {
         self.may_select(&has)
     }
 
-    /// Returns whether no filter is false for something with these properties. `has` returns `None` for an unknown one.
+    /// Returns true unless a filter evaluates to false for these properties. `has` returns `None`
+    /// for an unknown property.
     pub fn may_select(&self, has: &impl Fn(&TestProperty) -> Option<bool>) -> bool {
         self.filters
             .iter()
@@ -201,8 +204,9 @@ impl Narrowing {
         }
     }
 
-    /// Returns the error for a run without tests, with hints if a filter names what is not selected. `all_excluded`: none
-    /// was left for the filters. `suites` and `variants` are the selected ones.
+    /// Returns the error for a run without tests, with hints if a filter refers to something that
+    /// is not selected. `all_excluded` means that `--exclude` removed every test before filtering.
+    /// `suites` and `variants` are the selected ones.
     pub fn nothing_left(
         &self,
         options: &Options,
@@ -210,7 +214,7 @@ impl Narrowing {
         suites: &[&str],
         variants: &[&str],
     ) -> OpenError {
-        let selected = match (options.recalled.is_empty(), options.tests.is_empty()) {
+        let selected = match (options.previous_tests.is_empty(), options.tests.is_empty()) {
             (true, true) => "run by default",
             (true, false) => "TESTS select",
             (false, _) => "--rerun-failed selects",
@@ -238,7 +242,7 @@ impl Narrowing {
         }
     }
 
-    /// Returns the error for a run none of whose suites has a test that is left.
+    /// Returns the error for a run in which every suite was dropped.
     pub fn no_suite_left(&self, options: &Options, variants: &[&str]) -> OpenError {
         let suites: Vec<&str> = self.dropped.iter().map(String::as_str).collect();
         self.nothing_left(options, !self.any_filtered, &suites, variants)
@@ -268,7 +272,8 @@ impl Narrowing {
     }
 }
 
-/// Returns the message for a name that matches none of the known ones, and a line with all of them.
+/// If `name` matches none of the `known` names, returns an error message and a line that lists
+/// them.
 fn unknown(what: &str, name: &NamePattern, known: &[&str]) -> Option<(String, String)> {
     if known.iter().any(|known| name.matches(known)) {
         return None;
@@ -280,7 +285,7 @@ fn unknown(what: &str, name: &NamePattern, known: &[&str]) -> Option<(String, St
     ))
 }
 
-/// The names of all tests of suites, read when they are first needed.
+/// The names of all tests in each suite, loaded lazily.
 struct SuiteNames<'a> {
     tree: &'a Tree,
     names: HashMap<&'a str, Vec<String>>,
@@ -303,8 +308,8 @@ impl<'a> SuiteNames<'a> {
         names.iter().map(String::as_str).collect()
     }
 
-    /// Returns whether the tree may have a test that would be left out. What is in a suite that was not opened is not
-    /// known.
+    /// Returns whether the tree may contain a test that the exclusion matches. A suite that was not
+    /// opened is assumed to contain one.
     fn may_have(&mut self, exclusion: &'a Exclusion) -> bool {
         let selector = &exclusion.selector;
         let is_variant = |variant| self.tree.run.variants.names().contains(&variant);
@@ -315,10 +320,10 @@ impl<'a> SuiteNames<'a> {
                 || self
                     .in_suite(&selector.suite)
                     .iter()
-                    .any(|name| filter.takes(name, |_| ())))
+                    .any(|name| filter.matches(name, |_| ())))
     }
 
-    /// Returns what to report for a selector that matched nothing.
+    /// Returns the report for a selector that matched nothing, with a suggestion.
     fn unmatched(&mut self, selector: &'a Selector) -> Unmatched {
         let tree = self.tree;
         let names = self.in_suite(&selector.suite);
@@ -335,8 +340,8 @@ impl Tree {
     /// Returns the typed selectors that matched no test, with suggestions. Walks the suites.
     pub fn unmatched(&self) -> Vec<Unmatched> {
         let selectors = || self.selectors.iter().enumerate();
-        // Several selectors may have the same text, of which one is enough. What would be in a suite that was not opened
-        // is not known.
+        // Several selectors may come from the same argument, and one match is enough. A selector
+        // for a suite that was not opened is assumed to match.
         let mut known: HashSet<&str> = selectors()
             .filter(|(i, selector)| {
                 let is_refused =
@@ -355,9 +360,9 @@ impl Tree {
             .collect()
     }
 
-    /// Returns the texts of `--exclude` that left out no test: first those that match no test of the tree, with
-    /// suggestions, then those whose tests are not selected anyway. Walks the suites.
-    pub fn idle_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
+    /// Returns the `--exclude` arguments that had no effect: first those that match no test in the
+    /// tree, with suggestions, then those whose tests are not selected anyway. Walks the suites.
+    pub fn ineffective_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
         let exclusions = &self.narrowing.exclusions;
         let mut names = SuiteNames::new(self);
         let mut unmatched = Vec::new();
@@ -385,19 +390,19 @@ impl Tree {
         (unmatched, idle)
     }
 
-    /// Returns the texts of TESTS that select the test with this full name.
+    /// Returns the TESTS arguments that select the test with this full name.
     pub fn selected_by(&self, name: &str) -> Vec<&str> {
         let (suite, test) = name.split_once('/').unwrap_or((name, ""));
         let mut texts = Vec::new();
         if let Some(suite) = self.suite(suite) {
-            suite.filter.takes(test, |i| {
+            suite.filter.matches(test, |i| {
                 texts.extend(self.selectors.get(i).map(|one| one.text.as_str()));
             });
         }
         texts
     }
 
-    /// Returns whether the exclusion with this index leaves out any selected test.
+    /// Returns whether the exclusion with this index removes any selected test.
     fn has_effect(&self, index: usize, exclusion: &Exclusion) -> bool {
         match exclusion.variant() {
             Some(variant) => {
@@ -413,7 +418,7 @@ impl Tree {
         }
     }
 
-    /// Returns whether a text would select any of these tests of a suite.
+    /// Returns whether an argument would select any of these tests in a suite.
     fn selects(&self, text: &str, suite: &str, names: &[&str]) -> bool {
         let context = SelectionContext::new(&self.project);
         let known: Vec<String> = self.directories.iter().cloned().collect();
@@ -424,6 +429,6 @@ impl Tree {
                 .filter(|one| one.suite == suite)
                 .enumerate(),
         );
-        names.iter().any(|name| filter.takes(name, |_| ()))
+        names.iter().any(|name| filter.matches(name, |_| ()))
     }
 }

@@ -1,11 +1,10 @@
-//! Opens a tree. All errors that are possible before a test runs are detected here.
+//! Opens a tree. Every error that can be detected before a test runs is detected here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::with_bytes_shown;
 
-use super::answer::{AnswerError, Inquiry};
 use super::choose::{Selected, SelectionContext};
 use super::instance::InstanceKey;
 use super::layout::SUITE_FILE;
@@ -14,11 +13,12 @@ use super::project::Project;
 use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
 use super::unused::{file_warnings, other_suites};
+use super::upstream_suite::{QueryError, UpstreamQuerier};
 use crate::expectations::entries::Layer;
-use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_given};
+use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_user_file};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{
-    Candidate, DEFAULT, EXHAUSTIVE, Layout, Missing, Opening, RunFacts, UnknownCode, Variant,
+    Candidate, DEFAULT, EXHAUSTIVE, Layout, Missing, OpenContext, RunFacts, UnknownCode, Variant,
     VariantChoice,
 };
 use crate::kit::error::OpenError;
@@ -27,7 +27,8 @@ use crate::kit::options::Options;
 use crate::kit::place::Place;
 
 impl Tree {
-    /// Opens a tree: reads its build configuration, its tables and the selected suites' status files.
+    /// Opens a tree: reads its build configuration, its tables and the selected suites' status
+    /// files.
     ///
     /// # Errors
     /// Any problem with these files or with the options; see [`OpenError::exit_code`].
@@ -40,14 +41,14 @@ impl Tree {
         };
         if let Some(v8) = project.checkout.v8() {
             notes.warnings.extend(v8.warnings());
-            notes.not_understood = v8.doubts()?;
+            notes.not_understood = v8.not_understood()?;
         }
-        // What was not understood so far may concern any suite.
+        // Anything not understood so far may affect any suite.
         let doubt = doubt_from(&notes.not_understood);
 
-        // Suites are chosen and narrowed by their names alone. Opening one may run a program to list its tests, so none is opened
-        // of which no test can be left.
-        let among = SelectionContext::new(&project);
+        // Suites are selected and filtered by name only. Opening a suite may run a program to list
+        // its tests, so suites whose tests are all excluded are never opened.
+        let context = SelectionContext::new(&project);
         let Selected {
             selectors,
             suites: mut chosen,
@@ -56,21 +57,22 @@ impl Tree {
             exclusions,
             unsupported,
             name_part,
-        } = among.select(&mut notes.warnings)?;
+        } = context.select(&mut notes.warnings)?;
         notes.add_unsupported(unsupported, &run);
         let mut narrowing = Narrowing::new(&run, exclusions, &known)?;
-        chosen.retain(|suite| narrowing.may_leave(&suite.name));
+        chosen.retain(|suite| narrowing.keeps_suite(&suite.name));
         let mut of_tests = Vec::new();
-        let mut with_own_variants = Vec::new();
+        let mut with_declared_variants = Vec::new();
         for suite in &mut chosen {
-            // A variant that the user names may occur only in tests that are not selected.
+            // If the user specifies variants, list all tests, because a variant may occur only in
+            // tests that are not selected.
             let filter = match run.options.select.variants {
                 Some(_) => NameFilter::default(),
                 None => NameFilter::new(selectors_of(&selectors, &suite.name)),
             };
             let own = suite.open.named_variants(&filter)?;
             if !own.is_empty() {
-                with_own_variants.push(suite.name.clone());
+                with_declared_variants.push(suite.name.clone());
             }
             of_tests.extend(own);
         }
@@ -79,8 +81,9 @@ impl Tree {
             return Err(narrowing.no_suite_left(&run.options, &names(&selected)));
         }
 
-        // Expectations are evaluated for each variant while they are read, so all variants of the run must be known by now.
-        let variants = with_those_of_suites(&selected, &chosen, &of_tests, &run)?;
+        // Expectations are evaluated for each variant while they are read, so all variants of the
+        // run must be known by now.
+        let variants = with_suite_variants(&selected, &chosen, &of_tests, &run)?;
         let mut all_variants = run.variants.names();
         all_variants.extend(of_tests.iter().map(String::as_str));
         let reading = Reading {
@@ -91,7 +94,7 @@ impl Tree {
             syntax: run.rules.syntax,
             keywords: run.keywords.as_deref(),
         };
-        let given = expectations(among, &directories, reading)?;
+        let given = expectations(context, &directories, reading)?;
         let opener = Opener {
             run: &run,
             reading,
@@ -103,13 +106,13 @@ impl Tree {
         for candidate in chosen {
             opened.extend(opener.open(candidate, &mut notes)?);
         }
-        let inquiry = Inquiry {
+        let querier = UpstreamQuerier {
             run: &run,
             checkout: &project.checkout,
             selectors: &selectors,
             variants: reading.selected,
         };
-        let suites = settle(opened, &inquiry, &mut notes);
+        let suites = resolve_unknown_code(opened, &querier, &mut notes);
         if suites.is_empty() {
             return Err(nothing_opened(notes.gaps));
         }
@@ -120,7 +123,8 @@ impl Tree {
             mut not_understood,
             mut gaps,
         } = notes;
-        // Somebody who picks single tests knows that others do not run.
+        // Warn about other suites only if whole suites are selected: a user who selects individual
+        // tests already knows that the rest do not run.
         let are_suites_whole = selectors
             .iter()
             .all(|selector| selector.pattern == Pattern::All);
@@ -132,8 +136,8 @@ impl Tree {
         }
         for suite in &suites {
             let name = &suite.name;
-            if with_own_variants.contains(name) {
-                // Its records say in which variants it runs.
+            if with_declared_variants.contains(name) {
+                // No warning is needed, because the suite's test records specify its variants.
             } else if selected.is_empty() {
                 warnings.push(format!(
                     "the suite {name} has none of the selected variants"
@@ -172,7 +176,7 @@ impl Tree {
     }
 }
 
-/// What there is to tell the user about a tree.
+/// The notices about a tree to show to the user.
 #[derive(Default)]
 struct Notes {
     warnings: Vec<String>,
@@ -182,7 +186,7 @@ struct Notes {
 }
 
 impl Notes {
-    /// Adds the suites that groups name but that no kind recognizes.
+    /// Adds the suites that are listed in groups but that no kind recognizes.
     fn add_unsupported(&mut self, suites: Vec<String>, run: &RunFacts) {
         if run.rules.is_newer {
             for suite in &suites {
@@ -207,35 +211,35 @@ struct Opener<'a> {
     selectors: &'a [Selector],
     /// The files given with `--expectations`.
     given: &'a [Arc<EntryFile>],
-    /// Why the results of all suites are doubtful, if they are.
+    /// Why the results of all suites may be unreliable, if so.
     doubt: Option<String>,
 }
 
 impl Opener<'_> {
-    /// Returns the suite, unless it is refused or its program is not built.
+    /// Returns the suite, unless it is rejected or its program is not built.
     fn open(
         &self,
         Candidate {
             name,
             dir,
-            also,
+            forced_variant,
             open,
             ..
         }: Candidate<'_>,
         notes: &mut Notes,
-    ) -> Result<Option<Unsettled>, OpenError> {
+    ) -> Result<Option<PendingSuite>, OpenError> {
         let own = || selectors_of(self.selectors, &name);
-        let opened = open.open(&Opening {
+        let opened = open.open(&OpenContext {
             name: &name,
             dir: Place::new(self.run.root(), &dir),
             reading: self.reading,
             by_group: own().all(|(_, selector)| selector.origin != Origin::Named),
             is_whole: own().any(|(_, selector)| selector.pattern == Pattern::All),
-            also: also.and_then(|also| {
+            forced_variant: forced_variant.and_then(|forced_variant| {
                 self.reading
                     .selected
                     .iter()
-                    .position(|variant| *variant == also)
+                    .position(|variant| *variant == forced_variant)
             }),
         })?;
         notes.warnings.extend(opened.warnings);
@@ -244,7 +248,8 @@ impl Opener<'_> {
         let Some(kind) = opened.suite else {
             return Ok(None);
         };
-        // The suite's own status file comes first, then the files of its directory, then those of the run.
+        // In increasing precedence: the suite's status file, the files in its directory, then the
+        // run's files.
         let files = opened
             .more
             .into_iter()
@@ -261,9 +266,9 @@ impl Opener<'_> {
             kind,
             name,
             doubt: self.doubt.clone(),
-            answer: None,
+            upstream_suite: None,
         };
-        Ok(Some(Unsettled {
+        Ok(Some(PendingSuite {
             suite,
             unknown: opened.unknown,
             unknown_judging: opened.unknown_judging,
@@ -281,26 +286,31 @@ fn selectors_of<'a>(
     numbered.filter(move |(_, selector)| selector.suite == suite)
 }
 
-/// A suite as we have read it, about which the tree's own runner may still have to be asked.
-struct Unsettled {
+/// A natively opened suite, for which the upstream runner may still need to be queried.
+struct PendingSuite {
     suite: Suite,
     unknown: Option<UnknownCode>,
     unknown_judging: Option<String>,
     not_understood: Vec<String>,
 }
 
-/// Gives each suite with unknown code the runner's answer, or a doubt. Returns those that are not refused.
-fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> Vec<Suite> {
-    let asked = opened.iter().filter(|open| open.unknown.is_some());
-    let asked: Vec<&Suite> = asked.map(|open| &open.suite).collect();
-    let mut answers = inquiry.ask(&asked).into_iter();
+/// For each suite with unrecognised code, attaches the upstream runner's listing or marks the
+/// suite's results as unreliable. Returns the suites that are not rejected.
+fn resolve_unknown_code(
+    opened: Vec<PendingSuite>,
+    querier: &UpstreamQuerier<'_>,
+    notes: &mut Notes,
+) -> Vec<Suite> {
+    let to_query = opened.iter().filter(|open| open.unknown.is_some());
+    let to_query: Vec<&Suite> = to_query.map(|open| &open.suite).collect();
+    let mut upstream_suites = querier.query(&to_query).into_iter();
     let mut doubted: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut cast_doubt = |suite: &mut Suite, doubt: String| {
         suite.doubt = doubt_from(std::slice::from_ref(&doubt));
         doubted.entry(doubt).or_default().push(suite.name.clone());
     };
     let mut suites = Vec::new();
-    for Unsettled {
+    for PendingSuite {
         mut suite,
         unknown,
         mut unknown_judging,
@@ -308,42 +318,43 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
     } in opened
     {
         if let Some(UnknownCode { path, unreadable }) = unknown
-            && let Some(answer) = answers.next()
+            && let Some(upstream_suite) = upstream_suites.next()
         {
             let (name, path) = (&suite.name, path.display());
-            match (answer, unreadable) {
-                (Ok(answer), _) => {
-                    unknown_judging = unknown_judging.or(answer.unknown_judging());
-                    suite.answer = Some(answer);
+            match (upstream_suite, unreadable) {
+                (Ok(upstream_suite), _) => {
+                    unknown_judging = unknown_judging.or(upstream_suite.unknown_judging());
+                    suite.upstream_suite = Some(upstream_suite);
                     not_understood.clear();
                 }
-                (Err(AnswerError::NotAsked(why)), None) => {
+                (Err(QueryError::NotQueried(why)), None) => {
                     let doubt = format!(
-                        "{path} is of no known version, and was not asked for its tests: {why}"
+                        "{path} matches no known version, and was not queried for its tests: {why}"
                     );
                     cast_doubt(&mut suite, doubt);
                 }
-                (Err(AnswerError::NotAsked(why)), Some(unreadable)) => {
-                    let reason =
-                        format!("{path}: {unreadable}, and it was not asked for its tests: {why}");
+                (Err(QueryError::NotQueried(why)), Some(unreadable)) => {
+                    let reason = format!(
+                        "{path}: {unreadable}, and it was not queried for its tests: {why}"
+                    );
                     notes
                         .gaps
                         .refused
-                        .push(format!("the suite {name} is refused: {reason}"));
+                        .push(format!("the suite {name} is rejected: {reason}"));
                     continue;
                 }
-                (Err(AnswerError::Unusable(reason)), _) => {
+                (Err(QueryError::Unusable(reason)), _) => {
                     notes
                         .gaps
                         .refused
-                        .push(format!("the suite {name} is refused: {reason}"));
+                        .push(format!("the suite {name} is rejected: {reason}"));
                     continue;
                 }
             }
         }
         if let Some(code) = unknown_judging {
             let doubt = format!(
-                "{code} is of no known version, so output is judged as in those that are known"
+                "{code} matches no known version, so output is judged as in the known versions"
             );
             cast_doubt(&mut suite, doubt);
         }
@@ -353,14 +364,14 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
     }
     for (doubt, names) in doubted {
         notes.not_understood.push(format!(
-            "{doubt}\n    these suites may differ from those of the tree's own runner: {}",
+            "{doubt}\n    these suites may differ from those of the upstream runner: {}",
             names.join(" ")
         ));
     }
     suites
 }
 
-/// Returns the error for a run none of whose suites could be opened.
+/// Returns the error for a run in which no suite could be opened.
 fn nothing_opened(gaps: Gaps) -> OpenError {
     if gaps.refused.is_empty() {
         OpenError::NothingBuilt {
@@ -371,7 +382,8 @@ fn nothing_opened(gaps: Gaps) -> OpenError {
     }
 }
 
-/// Returns the first of some problems as one sentence, for each test that they make doubtful.
+/// Returns the first problem as one sentence, to attach to each test whose result it makes
+/// unreliable.
 fn doubt_from(problems: &[String]) -> Option<String> {
     problems
         .first()?
@@ -380,10 +392,11 @@ fn doubt_from(problems: &[String]) -> Option<String> {
         .map(|line| format!("{line}."))
 }
 
-/// Returns the selected variants of the tree, in the order they run. `of_tests` are the names that tests have given.
+/// Returns the tree's selected variants, in the order they run. `of_tests` are the variants that
+/// tests declare.
 ///
 /// # Errors
-/// An unknown variant.
+/// Fails on an unknown variant.
 fn selected_variants(run: &RunFacts, of_tests: &[String]) -> Result<Vec<Variant>, OpenError> {
     let list = if run.build.runs_default_only {
         Some(DEFAULT)
@@ -396,22 +409,25 @@ fn selected_variants(run: &RunFacts, of_tests: &[String]) -> Result<Vec<Variant>
 /// Returns the selected variants, followed by those that only some suites or tests run in.
 ///
 /// # Errors
-/// More variants than a case id can distinguish.
-fn with_those_of_suites(
+/// Fails if there are more variants than a case id can distinguish.
+fn with_suite_variants(
     selected: &[Variant],
     suites: &[Candidate<'_>],
     of_tests: &[String],
     run: &RunFacts,
 ) -> Result<Vec<Variant>, OpenError> {
     let list = run.options.select.variants.as_deref().unwrap_or(EXHAUSTIVE);
-    // A lister has chosen the variants of its tests, so all of them run unless the user names some.
+    // A lister has already chosen the variants of its tests, so all of them run unless the user
+    // specifies some.
     let is_wanted = |name: &&String| {
         list.split(',')
             .any(|wanted| [name.as_str(), EXHAUSTIVE].contains(&wanted.trim()))
     };
-    let also = suites.iter().filter_map(|suite| suite.also.as_ref());
+    let forced_variant = suites
+        .iter()
+        .filter_map(|suite| suite.forced_variant.as_ref());
     let mut variants = selected.to_vec();
-    for name in also.chain(of_tests.iter().filter(is_wanted)) {
+    for name in forced_variant.chain(of_tests.iter().filter(is_wanted)) {
         let known = run
             .variants
             .all
@@ -449,13 +465,14 @@ fn names(variants: &[Variant]) -> Vec<&str> {
         .collect()
 }
 
-/// Reads the files given with `--expectations`, and then those of `--skip-list`, which override them.
+/// Reads the files given with `--expectations`, and then those of `--skip-list`, which override
+/// them.
 fn expectations(
-    among: SelectionContext<'_>,
+    context: SelectionContext<'_>,
     directories: &BTreeSet<String>,
     reading: Reading<'_>,
 ) -> Result<Vec<Arc<EntryFile>>, OpenError> {
-    let run = among.run;
+    let run = context.run;
     let suites: Vec<&str> = directories.iter().map(String::as_str).collect();
     let mut files = Vec::new();
     let SuiteOptions {
@@ -477,14 +494,15 @@ fn expectations(
             source,
         };
         let bytes = run.root().read(&path).map_err(unreadable)?;
-        let mut file = read_given(
+        let mut file = read_user_file(
             run.relative(&path),
             &with_bytes_shown(&bytes),
             &suites,
             reading,
             purpose,
         )?;
-        // Other lists outlive features, and are not ours to mend.
+        // Do not check imported lists for unknown features: they often mention removed ones, and
+        // belong to other projects.
         if !file.is_imported && !file.features.is_empty() {
             let features = run
                 .root()
@@ -502,8 +520,8 @@ fn expectations(
                     .misspelt(&file.path, &Vec::from_iter(features.split_whitespace())),
             );
         }
-        file.test262_dirs = among.project.test262_dirs();
-        file.find_files(|path| among.test_of_file(path));
+        file.test262_dirs = context.project.test262_dirs();
+        file.resolve_files(|path| context.test_of_file(path));
         files.push(Arc::new(file));
     }
     Ok(files)

@@ -1,5 +1,6 @@
-//! Selects tests by the paths of their files, as a shell completes them: `test/mjsunit/array-sort.js`, an absolute
-//! path, or a path relative to the current directory. A directory selects everything below it.
+//! Selects tests by file path, as produced by shell completion: `test/mjsunit/array-sort.js`, an
+//! absolute path, or a path relative to the current directory. A directory selects everything under
+//! it.
 
 use std::path::{Path, PathBuf};
 
@@ -8,10 +9,10 @@ use flotilla_os::PathExt;
 
 use super::project::Project;
 use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::Typed;
+use crate::kind::TypedPath;
 
 /// The directories that paths can be relative to, and the kinds that interpret paths.
-pub struct Places<'a> {
+pub struct PathResolver<'a> {
     /// The tree's root.
     pub root: &'a Path,
     /// The directory that contains the tree's suites.
@@ -22,9 +23,10 @@ pub struct Places<'a> {
     pub project: &'a Project,
 }
 
-impl Places<'_> {
-    /// Returns the selector for a typed path: of a test's file, with or without its extension, or of a directory. A
-    /// pattern counts as a path if the part before its first `*` leads to a directory of a suite.
+impl PathResolver<'_> {
+    /// Returns the selector for a path to a test's file (with or without its extension) or to a
+    /// directory. A pattern is treated as a path if the part before its first `*` resolves to a
+    /// directory in a suite.
     pub fn selector(&self, text: &str) -> Option<Selector> {
         let found = match text.find('*') {
             Some(star) => {
@@ -34,7 +36,7 @@ impl Places<'_> {
                     .candidates(dir)
                     .find(|path| path.is_dir() && self.within(path).is_some())?;
                 let inside = self.within(&below)?;
-                // Text that is not a path is already a pattern of names.
+                // If resolving changed nothing, the argument is already a name pattern.
                 if inside == Path::new(dir) {
                     return None;
                 }
@@ -48,16 +50,16 @@ impl Places<'_> {
         Some(found.with_text(text))
     }
 
-    /// True if a path is the directory of all suites, or a directory above it in this tree.
+    /// Whether a path is the test root or one of its ancestors within the tree.
     pub fn is_all(&self, text: &str) -> bool {
         let is_above =
             |path: &Path| self.test_root.starts_with(path) && path.starts_with(self.root);
         let path = normalize(&self.here.unwrap_or(self.root).join(text));
-        // Like any path of tests, that of the directory of suites may also begin at the root.
+        // Like any test path, the path of the test root may also be relative to the root.
         path.is_dir() && is_above(&path) || self.root.join(text) == self.test_root
     }
 
-    /// Returns the files or directories that a path can mean. The most likely ones come first.
+    /// Returns the files or directories that a path can refer to, most likely first.
     fn candidates(&self, text: &str) -> impl Iterator<Item = PathBuf> {
         let seen_from = [Some(self.test_root), self.here, Some(self.root)];
         let mut places: Vec<PathBuf> = seen_from
@@ -70,14 +72,14 @@ impl Places<'_> {
         places.into_iter()
     }
 
-    /// Returns a path relative to the directory of suites, if it lies below that directory.
+    /// Returns a path relative to the test root, if it is inside the test root.
     fn within<'p>(&self, path: &'p Path) -> Option<&'p Path> {
         path.strip_prefix(self.test_root)
             .ok()
             .filter(|inside| inside.components().next().is_some())
     }
 
-    /// Returns the selector for a path in a suite. `text` is what was typed for it.
+    /// Returns the selector for a path in a suite. `text` is the argument as typed.
     fn selector_for(&self, path: &Path, text: &str) -> Option<Selector> {
         let inside = &*self.within(path)?.to_slashed()?;
         let (suite, rest) = inside.split_once('/').unwrap_or((inside, ""));
@@ -89,7 +91,7 @@ impl Places<'_> {
         let pattern = kind.pattern(
             &dir,
             suite,
-            Typed {
+            TypedPath {
                 path,
                 inside: rest,
                 is_name: text == inside,
@@ -103,8 +105,8 @@ impl Places<'_> {
         })
     }
 
-    /// Returns the selector for a name relative to the current directory, if that lies in a suite. The test may have no
-    /// file of this name, or none at all.
+    /// Returns the selector for a name relative to the current directory, if that is inside a
+    /// suite. The test need not have a file with this name, or any file at all.
     pub fn name_from_here(&self, text: &str) -> Option<Selector> {
         let here = self.selector_for(self.here?, ".")?;
         let dir = match &here.pattern {
@@ -134,7 +136,7 @@ mod tests {
             ..Options::default()
         };
 
-        let places = Places {
+        let places = PathResolver {
             root,
             test_root: &test_root,
             here: Some(&here),

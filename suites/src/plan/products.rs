@@ -1,8 +1,9 @@
-//! Several builds in one run, and each test several times.
+//! Combines several builds ("products") into one run, and repeats tests.
 //!
-//! V8's runner of 2012 to 2017 ran the tests of each architecture and mode in turn. Here each build is a [`Tree`] of
-//! its own, and [`Products`] combines them into one source of cases. They share the machine's job slots, the peers and
-//! the reports, and a build's first test does not wait for the last test of the build before.
+//! From 2012 to 2017, V8's runner ran the tests of each architecture and mode one after another.
+//! Here each build is a separate [`Tree`], and [`Products`] combines them into one source of cases.
+//! They share the machine's job slots, the peers and the reports, and a build's first test does not
+//! wait for the previous build's last test.
 
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,7 @@ use super::instance::{Instance, Listed};
 use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
 use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
-use crate::kind::{Bound, Conventions, Scoring};
+use crate::kind::{Conventions, LocalOnly, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
 use crate::kit::{owned, unique};
@@ -30,14 +31,14 @@ use crate::kit::{owned, unique};
 /// How the environment of all tests of a run differs from the caller's.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EnvironmentRules {
-    /// Whether they get the caller's LANG; see [`Tree::keeps_lang`].
+    /// Whether tests inherit the caller's LANG; see [`Tree::keeps_lang`].
     pub keeps_lang: bool,
-    /// Whether UndefinedBehaviorSanitizer ends a process at its first report.
+    /// Whether UndefinedBehaviorSanitizer terminates a process at its first report.
     pub halts_ubsan: bool,
 }
 
-/// The number of listed tests after which endless repeats start no further round. Each listed test takes forty bytes
-/// until the run ends.
+/// The number of listed tests after which endless repeats start no new round. Each listed test uses
+/// 40 bytes of memory until the run ends.
 const MAX_ENDLESS_TESTS: u64 = 2_000_000;
 
 /// The reason why products cannot run together.
@@ -48,7 +49,7 @@ pub enum ProductsError {
     None,
     /// There are more products and rounds than an id has room for.
     #[error(
-        "there are {products} builds and {rounds} runs of each test, which is more than {MAX_RUNS} together"
+        "there are {products} builds and {rounds} runs of each test, which is more than {MAX_RUNS} in total"
     )]
     TooMany {
         /// Number of builds.
@@ -57,15 +58,16 @@ pub enum ProductsError {
         rounds: u32,
     },
     /// Two products have the same name, so reports could not tell them apart.
-    #[error("{0} is named twice")]
+    #[error("{0} is specified twice")]
     Twice(String),
 }
 
 /// One or several opened trees as one source of cases.
 ///
-/// With one tree whose tests run once, all ids and names are the tree's own. With several trees, the product is part of
-/// each test's id and of its name's detail, so that history, JUnit and JSON keep them apart. The runs of a repeated
-/// test share its id, because they all concern the same test; their names differ.
+/// With one tree whose tests run once, the tree's ids and names are unchanged. With several trees,
+/// the product is part of each test's id and of its name's detail, so that the history, JUnit and
+/// JSON keep them apart. The runs of a repeated test share its id, because they are all the same
+/// test, but their names differ.
 #[derive(Debug)]
 pub struct Products {
     /// Never empty.
@@ -102,7 +104,7 @@ impl Products {
                 tree.product = Some(label.clone());
             }
         }
-        // The builds are of one tree, so all of them refuse the same suites.
+        // All builds belong to the same checkout, so they all reject the same suites.
         let mut gaps = trees[0].gaps.clone();
         for tree in &trees[1..] {
             gaps.missing.extend_from_slice(&tree.gaps.missing);
@@ -117,7 +119,7 @@ impl Products {
         })
     }
 
-    /// Makes the tests start in a random order, which the same seed repeats.
+    /// Starts the tests in a random order, which is reproducible with the same seed.
     #[must_use]
     pub fn shuffled(self, seed: u32) -> Self {
         Self {
@@ -131,12 +133,12 @@ impl Products {
         self.shuffle
     }
 
-    /// Returns how often each test runs.
+    /// Returns how many times each test runs.
     pub fn repeats(&self) -> Repeats {
         self.repeats
     }
 
-    /// Finds the tests of all products, unless that was done before; see [`Tree::find_tests`].
+    /// Discovers the tests of all products, if not done already; see [`Tree::find_tests`].
     ///
     /// # Errors
     /// The first directory that cannot be read.
@@ -149,22 +151,24 @@ impl Products {
         self.trees().map(Tree::description).collect()
     }
 
-    /// Returns the programs that the selected tests run, each once.
+    /// Returns the programs that the selected tests run, without duplicates.
     pub fn programs(&self) -> Vec<&Program> {
         unique(self.suites().flat_map(|suite| &suite.info.programs))
     }
 
-    /// Returns the programs that the selected tests run, each with the number of its [build](Entry::build).
+    /// Returns the programs that the selected tests run, each with the number of its
+    /// [build](Entry::build).
     pub fn programs_of_builds(&self) -> Vec<(u32, &Program)> {
         let mut programs = Vec::new();
         for (build, tree) in (0..).zip(self.trees()) {
-            let own = tree.suites.iter().flat_map(|suite| &suite.info.programs);
-            programs.extend(own.map(|program| (build, program)));
+            let of_build = tree.suites.iter().flat_map(|suite| &suite.info.programs);
+            programs.extend(of_build.map(|program| (build, program)));
         }
         unique(programs)
     }
 
-    /// Returns the engine that runs scripts in the first build, whether or not the selected tests need it.
+    /// Returns the engine that runs scripts in the first build, whether or not the selected tests
+    /// need it.
     pub fn main_engine(&self) -> Program {
         self.first().run.engine()
     }
@@ -174,8 +178,9 @@ impl Products {
         self.suites().map(|suite| suite.name.as_str()).collect()
     }
 
-    /// Returns the absolute paths of the files that describe the builds and the selected suites, and that have their
-    /// expectations. Some of them do not exist, but would count if they did.
+    /// Returns the absolute paths of the files that describe the builds, the selected suites and
+    /// their expectations. Some of them do not exist, but would affect the run if they were
+    /// created.
     pub fn describing_files(&self) -> BTreeSet<PathBuf> {
         let mut files = BTreeSet::new();
         for tree in self.trees() {
@@ -203,8 +208,8 @@ impl Products {
         suites.flat_map(|suite| &suite.info.programs)
     }
 
-    /// Returns all selected tests including skipped ones, product after product. Each is listed once, however often it
-    /// will run.
+    /// Returns all selected tests including skipped ones, product after product. Each is listed
+    /// once, even if it will run several times.
     pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
         (0..).zip(self.trees()).flat_map(|(product, tree)| {
             tree.listing().map(move |listed| Listed {
@@ -214,7 +219,7 @@ impl Products {
         })
     }
 
-    /// Returns the skipped tests that were requested by name and of which no instance runs, each once.
+    /// Returns the tests that were requested by name but are skipped entirely, without duplicates.
     pub fn skipped_by_name(&self) -> Vec<SkippedTest> {
         self.trees()
             .flat_map(Tree::skipped_by_name)
@@ -222,25 +227,25 @@ impl Products {
             .collect()
     }
 
-    /// Makes the case of a listed test, without the text in its name that identifies a round.
+    /// Builds the case for a listed test, without the round in its name.
     ///
     /// # Errors
     /// As [`Cases::case`].
     pub fn listed_case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
-        self.made(id, false)
+        self.build_case(id, false)
     }
 
-    /// Returns a listed test's names without making its case, or `None` if there is no such test.
+    /// Returns a listed test's names without building its case, or `None` if there is no such test.
     pub fn name_of(&self, id: CaseId) -> Option<TestName> {
         self.instance(id).map(name_with_product)
     }
 
-    /// Returns what the run lacks of the tests that it was asked for.
+    /// Returns the requested tests that the run cannot include.
     pub fn gaps(&self) -> &Gaps {
         &self.gaps
     }
 
-    /// Returns whether many unexpected outcomes end a run by default.
+    /// Returns whether the run stops after many unexpected outcomes by default.
     pub fn limits_failures(&self) -> bool {
         !self.suites().any(|suite| suite.info.allows_many_failures)
     }
@@ -251,27 +256,28 @@ impl Products {
             .any(|selected| selected.name == suite && selected.info.may_lack_data)
     }
 
-    /// Returns how the [labels](Self::labels) of tests are summed up, if any tests have labels.
+    /// Returns how the [labels](Self::labels) of tests are aggregated, if any tests have labels.
     pub fn scoring(&self) -> Option<Scoring> {
         self.suites().find_map(|suite| suite.info.scoring)
     }
 
-    /// Whether the suites have several kinds of scores, of which one file cannot tell.
+    /// Whether the suites have several kinds of scores, which cannot be combined in one report.
     pub fn has_several_scorings(&self) -> bool {
         let mut all = self.suites().filter_map(|suite| suite.info.scoring);
         all.any(|scoring| Some(scoring) != self.scoring())
     }
 
-    /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that cannot be read. Reads the
-    /// test's source unless it was read recently.
+    /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that
+    /// cannot be read. Reads the test's source unless it was read recently.
     pub fn labels(&self, id: CaseId) -> Option<Labels> {
         self.instance(id)?.test.labels()
     }
 
-    /// Returns the reasons why the engine's host cannot run tests, with the number of tests met so far for each.
-    pub fn withheld_by_host(&self) -> Vec<(String, u64)> {
+    /// Returns each reason why the host or the build cannot run tests, with the number of affected
+    /// tests seen so far.
+    pub fn unsupported_counts(&self) -> Vec<(String, u64)> {
         self.trees()
-            .flat_map(|tree| tree.skipped.unable())
+            .flat_map(|tree| tree.skipped.unsupported())
             .collect()
     }
 
@@ -280,11 +286,11 @@ impl Products {
     /// # Errors
     /// The source cannot be read, or there is no such test.
     pub fn source(&self, id: CaseId) -> Result<Vec<u8>, ReadError> {
-        let (tree, _, own) = self.parts(id);
-        tree.source(own)
+        let (tree, _, local_id) = self.parts(id);
+        tree.source(local_id)
     }
 
-    /// Reads a test's source if its words tell it from other tests.
+    /// Reads a test's source, unless its suite's sources are too similar to tell tests apart.
     pub fn distinctive_source(&self, id: CaseId) -> Option<Vec<u8>> {
         if self.instance(id)?.test.suite.info.has_similar_sources {
             return None;
@@ -307,19 +313,20 @@ impl Products {
         unmatched
     }
 
-    /// Returns the texts of TESTS that select the test with this full name.
+    /// Returns the TESTS arguments that select the test with this full name.
     pub fn selected_by(&self, name: &str) -> Vec<&str> {
         self.first().selected_by(name)
     }
 
-    /// Returns the texts of `--exclude` that left out no test in any product: first those that match no test of the tree,
-    /// with suggestions, then those whose tests are not selected anyway.
-    pub fn idle_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
-        let (mut unmatched, mut idle) = self.first().idle_exclusions();
+    /// Returns the `--exclude` arguments that had no effect in any product: first those that match
+    /// no test in the tree, with suggestions, then those whose tests are not selected anyway.
+    pub fn ineffective_exclusions(&self) -> (Vec<Unmatched>, Vec<String>) {
+        let (mut unmatched, mut idle) = self.first().ineffective_exclusions();
         for tree in self.trees().skip(1) {
-            let (unmatched_here, idle_here) = tree.idle_exclusions();
+            let (unmatched_here, idle_here) = tree.ineffective_exclusions();
             let is_unmatched = |text: &str| unmatched_here.iter().any(|one| one.selector == text);
-            // A text that matches a test in any one build is no mistake, so it moves from the first list to the second.
+            // An argument that matches a test in any build is not a mistake, so it moves from the
+            // first list to the second.
             idle.extend(
                 unmatched
                     .iter()
@@ -327,17 +334,17 @@ impl Products {
                     .filter(|text| idle_here.contains(text)),
             );
             unmatched.retain(|one| is_unmatched(&one.selector));
-            // A text that is in neither list of this build has left out one of its tests.
+            // An argument that is in neither of this build's lists has excluded one of its tests.
             idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
         }
         (unmatched, idle)
     }
 
-    /// Fails if `--exclude` and `--filter` leave none of the tests that `is_selected` accepts. Lists tests up to the first
-    /// one that is left, and none if there are no such options.
+    /// Fails if `--exclude` and `--filter` remove every test that `is_selected` accepts. Stops
+    /// listing at the first remaining test, and lists nothing if neither option was given.
     ///
     /// # Errors
-    /// [`OpenError::NothingLeft`], with the option that left none.
+    /// [`OpenError::NothingLeft`], with the option that removed the last test.
     pub fn check_any_left(&self, is_selected: &dyn Fn(CaseId) -> bool) -> Result<(), OpenError> {
         let is_narrowed = self.trees().any(|tree| !tree.narrowing.is_empty());
         if !is_narrowed || self.listing().any(|listed| is_selected(listed.id)) {
@@ -348,12 +355,12 @@ impl Products {
             .map_or(Ok(()), Err)
     }
 
-    /// Returns a test's stable id without making its case, or `None` if there is no such test.
+    /// Returns a test's stable id without building its case, or `None` if there is no such test.
     pub fn stable_id(&self, id: CaseId) -> Option<String> {
         self.instance(id).map(Instance::stable_id)
     }
 
-    /// Returns a warning for each of these keys whose option only some suites have, if no selected suite uses it.
+    /// Returns a warning for each suite-specific option in `typed` that no selected suite uses.
     pub fn unused_options(&self, typed: &[String]) -> Vec<String> {
         let groups = [
             (keys::<V8Options>(), "V8's tests"),
@@ -378,25 +385,27 @@ impl Products {
         warnings
     }
 
-    /// Returns warnings that stop no test from running, each once.
+    /// Returns the non-fatal warnings, without duplicates.
     pub fn warnings(&self) -> Vec<String> {
-        once(self.trees().flat_map(Tree::warnings))
+        deduplicated(self.trees().flat_map(Tree::warnings))
     }
 
-    /// Returns messages about expectations without effect in any product, each once; see [`Tree::unused_rules`].
+    /// Returns messages about expectations that have no effect in any product, without duplicates;
+    /// see [`Tree::unused_rules`].
     pub fn unused_rules(&self) -> Vec<String> {
-        once(self.trees().flat_map(Tree::unused_rules))
+        deduplicated(self.trees().flat_map(Tree::unused_rules))
     }
 
-    /// Checks that each shell that the selected suites need exists and can be executed; see [`Tree::check_engines`].
+    /// Checks that each shell that the selected suites need exists and can be executed; see
+    /// [`Tree::check_engines`].
     ///
     /// # Errors
-    /// The first shell that does not.
+    /// Fails on the first unusable shell.
     pub fn check_engines(&self) -> Result<(), EngineError> {
         self.trees().try_for_each(Tree::check_engines)
     }
 
-    /// Returns the tests that engines must get right before their verdicts count.
+    /// Returns the tests that engines must pass before their verdicts are accepted.
     pub fn smoke_tests(&self) -> Vec<SmokeTest> {
         self.suites()
             .flat_map(|suite| suite.info.smoke_tests.clone())
@@ -406,8 +415,8 @@ impl Products {
     /// Returns the inputs that another machine needs to run the selected tests of all products.
     ///
     /// # Errors
-    /// [`Bound`] if something exists only on this machine.
-    pub fn inputs(&self) -> Result<Inputs, Bound> {
+    /// [`LocalOnly`] if something exists only on this machine.
+    pub fn inputs(&self) -> Result<Inputs, LocalOnly> {
         let mut all = Inputs::default();
         for inputs in self.inputs_of_builds()? {
             all.merge(inputs);
@@ -419,7 +428,7 @@ impl Products {
     ///
     /// # Errors
     /// As [`inputs`](Self::inputs).
-    pub fn inputs_of_builds(&self) -> Result<Vec<Inputs>, Bound> {
+    pub fn inputs_of_builds(&self) -> Result<Vec<Inputs>, LocalOnly> {
         self.trees().map(Tree::inputs).collect()
     }
 
@@ -432,8 +441,9 @@ impl Products {
         }
     }
 
-    /// Returns the number and a digest of the tests that the shards divide among them, as text. All shards of a run must
-    /// have the same, or else some test may be in none. Reads the sources of test262's tests.
+    /// Returns a string with the number and a digest of the tests that are divided among the
+    /// shards. It must be the same for all shards of a run, or some test may be in no shard. Reads
+    /// the sources of test262's tests.
     pub fn divided_tests(&self) -> String {
         let mut count = 0;
         // A sum does not depend on the order in which a file system lists the tests.
@@ -445,13 +455,13 @@ impl Products {
         format!("{count} tests, digest {digest:016x}")
     }
 
-    /// Returns whether the run follows one of the habits of the tree's own runner.
+    /// Returns whether the run follows one of the upstream runner's conventions.
     pub fn follows(&self, convention: Conventions) -> bool {
         self.trees()
             .any(|tree| tree.run.rules.conventions.contains(convention))
     }
 
-    /// Returns the word that TESTS consists of, if it selects the tests whose names contain it.
+    /// Returns the single TESTS argument, if it is used as a substring of test names.
     pub fn name_part(&self) -> Option<&str> {
         self.first().name_part.as_deref()
     }
@@ -461,7 +471,7 @@ impl Products {
         self.trees.iter()
     }
 
-    /// Returns the first tree, for what is the same in all builds.
+    /// Returns the first tree, for data that is the same in all builds.
     pub(super) fn first(&self) -> &Tree {
         &self.trees[0]
     }
@@ -475,35 +485,36 @@ impl Products {
         u32::try_from(self.trees.len()).unwrap_or(u32::MAX)
     }
 
-    /// Splits an id into the product's tree, the round, and the tree's own id.
+    /// Splits an id into the product's tree, the round, and the id within that tree.
     fn parts(&self, id: CaseId) -> (&Tree, u32, CaseId) {
         let index = (id.0 >> TREE_BITS) as u32;
-        let own = CaseId(id.0 & ((1 << TREE_BITS) - 1));
+        let local_id = CaseId(id.0 & ((1 << TREE_BITS) - 1));
         (
             &self.trees[(index % self.count()) as usize],
             index / self.count(),
-            own,
+            local_id,
         )
     }
 
     fn instance(&self, id: CaseId) -> Option<Instance<'_>> {
-        let (tree, _, own) = self.parts(id);
-        tree.instance(own)
+        let (tree, _, local_id) = self.parts(id);
+        tree.instance(local_id)
     }
 
-    /// Makes a case with the seed of its round. With `names_round`, its name also says which round that is.
-    fn made(&self, id: CaseId, names_round: bool) -> Result<TestCase, Box<Unrunnable>> {
-        let (tree, round, own) = self.parts(id);
+    /// Builds a case with the seed of its round. With `names_round`, its name also includes the
+    /// round.
+    fn build_case(&self, id: CaseId, names_round: bool) -> Result<TestCase, Box<Unrunnable>> {
+        let (tree, round, local_id) = self.parts(id);
         let first = tree.run.options.random_seed;
         let seed = self.repeats.seed(first, round);
-        let mut made = tree.case(own);
+        let mut made = tree.case(local_id);
         let name = match &mut made {
             Ok(case) => &mut case.name,
             Err(unrunnable) => &mut unrunnable.name,
         };
         add_to_detail(name, tree.product.as_deref());
         if names_round {
-            add_to_detail(name, self.repeats.words(round, seed).as_deref());
+            add_to_detail(name, self.repeats.label(round, seed).as_deref());
         }
         if seed != first
             && let Ok(case) = &mut made
@@ -513,14 +524,14 @@ impl Products {
         made
     }
 
-    /// Yields entries round by round and, within a round, product by product in V8's order. A run that ends early has
-    /// run all tests about equally often.
+    /// Yields entries round by round and, within a round, product by product in V8's order. A run
+    /// that stops early has therefore run all tests about the same number of times.
     fn in_order(&self) -> impl Iterator<Item = Entry> + Send {
         let round = move |round: u32| {
             (0..).zip(self.trees()).flat_map(move |(product, tree)| {
                 let index = round * self.count() + product;
                 tree.entries()
-                    .map(move |entry| placed(entry, product, index))
+                    .map(move |entry| run_entry(entry, product, index))
             })
         };
         let mut later_rounds = 1..self.repeats.rounds(self.count());
@@ -544,12 +555,12 @@ impl Products {
     }
 }
 
-/// Appends words to a name's detail.
-fn add_to_detail(name: &mut TestName, words: Option<&str>) {
-    match (&mut name.detail, words) {
+/// Appends a label to a name's detail.
+fn add_to_detail(name: &mut TestName, label: Option<&str>) {
+    match (&mut name.detail, label) {
         (_, None) => {}
-        (Some(detail), Some(words)) => detail.extend([", ", words]),
-        (None, Some(words)) => name.detail = Some(words.into()),
+        (Some(detail), Some(label)) => detail.extend([", ", label]),
+        (None, Some(label)) => name.detail = Some(label.into()),
     }
 }
 
@@ -582,14 +593,14 @@ impl Cases for Products {
     fn entries_named(&self, names: &HashSet<&str>) -> Vec<Entry> {
         let mut found = Vec::new();
         for (product, tree) in (0..).zip(self.trees()) {
-            let own = tree.entries_named(names).into_iter();
-            found.extend(own.map(|entry| placed(entry, product, product)));
+            let entries = tree.entries_named(names).into_iter();
+            found.extend(entries.map(|entry| run_entry(entry, product, product)));
         }
         found
     }
 
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
-        self.made(id, true)
+        self.build_case(id, true)
     }
 
     fn name(&self, id: CaseId) -> TestName {
@@ -598,13 +609,13 @@ impl Cases for Products {
         };
         let (tree, round, _) = self.parts(id);
         let seed = self.repeats.seed(tree.run.options.random_seed, round);
-        add_to_detail(&mut name, self.repeats.words(round, seed).as_deref());
+        add_to_detail(&mut name, self.repeats.label(round, seed).as_deref());
         name
     }
 
     fn source_file(&self, id: CaseId) -> Option<PathBuf> {
-        let (tree, _, own) = self.parts(id);
-        tree.source_file(own)
+        let (tree, _, local_id) = self.parts(id);
+        tree.source_file(local_id)
     }
 
     fn skipped(&self) -> u64 {
@@ -622,22 +633,24 @@ impl Cases for Products {
     }
 }
 
-/// Returns the names of the builds: architecture and mode, and the directory as well if these are the same.
+/// Returns the names of the builds: architecture and mode, plus the directory if those are not
+/// unique.
 fn labels(trees: &[Tree]) -> Vec<String> {
     let plain: Vec<String> = trees
         .iter()
         .map(|tree| tree.description().product())
         .collect();
     let is_alike = |label: &String| plain.iter().filter(|other| *other == label).count() > 1;
-    let label = |(label, tree): (&String, &Tree)| match tree.run.build_place() {
+    let label = |(label, tree): (&String, &Tree)| match tree.run.relative_build_dir() {
         place if is_alike(label) && !place.is_empty() => format!("{label} {place}"),
         _ => label.clone(),
     };
     plain.iter().zip(trees).map(label).collect()
 }
 
-/// Returns the entry of one product's tree as that of the run. `index` counts the products of all rounds.
-fn placed(entry: Entry, product: u32, index: u32) -> Entry {
+/// Converts an entry of one product's tree to an entry of the run. `index` numbers the products
+/// across all rounds.
+fn run_entry(entry: Entry, product: u32, index: u32) -> Entry {
     Entry {
         id: with_index(entry.id, index),
         build: product,
@@ -649,7 +662,7 @@ fn with_index(id: CaseId, index: u32) -> CaseId {
     CaseId(id.0 | u64::from(index) << TREE_BITS)
 }
 
-fn once(texts: impl Iterator<Item = String>) -> Vec<String> {
+fn deduplicated(texts: impl Iterator<Item = String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
     texts.filter(|text| seen.insert(text.clone())).collect()
 }

@@ -1,7 +1,8 @@
 //! A project: a layout, and the suites in it.
 //!
-//! The [layout](super::layout) provides the build, the variants and the groups. A checkout of V8 or Node.js has suites of
-//! its own. test262, WPT and the suites of a `suite.toml` can be in any layout, and know nothing of each other.
+//! The [layout](super::layout) provides the build, the variants and the groups. A V8 or Node.js
+//! checkout comes with its own suites. test262, WPT and `suite.toml` suites can be in any layout,
+//! and are independent of each other.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,9 +24,10 @@ pub struct Project {
     pub run: Arc<RunFacts>,
     /// The layout, with its build.
     pub checkout: Checkout,
-    /// The suites that options name. They need no directory among the others.
+    /// The suites that are defined by options. They need no directory in the test root.
     pub named_suites: Vec<String>,
-    /// A line for each of the checkout's own suites that one of these replaces, and for a test262 that no option names.
+    /// A warning for each of the checkout's suites that a suite in `named_suites` replaces, and for
+    /// a test262 checkout that no option selects.
     pub warnings: Vec<String>,
     custom: CustomLoader,
     test262: Option<Test262Loader>,
@@ -36,7 +38,8 @@ impl Project {
     /// Reads the project and the build that the options select.
     ///
     /// # Errors
-    /// A problem with the options, the build's configuration or the tree's tables, or two suites have the same name.
+    /// A problem with the options, the build's configuration or the tree's tables, or two suites
+    /// have the same name.
     pub fn read(mut options: Options) -> Result<Self, OpenError> {
         options.root = options.root.at(normalize(&options.root));
         options
@@ -47,7 +50,7 @@ impl Project {
         if custom::is_suite(&test_root, "") && test_root != *options.root {
             return Err(OpenError::Suite {
                 file: test_root.join(custom::FILE),
-                reason: "this directory is taken for the one that contains the suites, so it cannot be a suite itself".into(),
+                reason: "this directory is treated as the one that contains the suites, so it cannot be a suite itself".into(),
             });
         }
         let checkout = Checkout::read(options)?;
@@ -75,7 +78,7 @@ impl Project {
         Ok(project)
     }
 
-    /// Warns if a run of all suites would pass over a checkout of test262 among them.
+    /// Warns if a run of all suites would ignore a test262 checkout in the test root.
     fn warn_of_unnamed_test262(&mut self) {
         let dir = self.run.test_root.join(test262::SUITE);
         if self.run.options.tests.is_empty()
@@ -89,7 +92,7 @@ impl Project {
         }
     }
 
-    /// Adds the suite that an option names.
+    /// Adds the suite that an option defines.
     fn add_named_suite(&mut self, name: &str, option: &'static str) -> Result<(), OpenError> {
         let dir = self.run.test_root.join(name);
         let shown = self.run.relative(&dir);
@@ -103,7 +106,8 @@ impl Project {
         if self.named_suites.iter().any(|known| known == name) {
             return Err(clash("another option".into()));
         }
-        // Somebody who names tests along with a binary wants those of the binary.
+        // If TESTS are given along with a binary, they refer to the binary's tests, so it may
+        // shadow a suite with the same name.
         let may_hide = option == GTEST && !self.run.options.tests.is_empty();
         if custom::is_suite(&dir, name) && !may_hide {
             return Err(clash(shown.join(custom::FILE).display().to_string()));
@@ -119,8 +123,8 @@ impl Project {
         Ok(())
     }
 
-    /// Returns the loaders in the order in which they are tried. A `suite.toml` comes before the checkout's own rules for a
-    /// suite of that name.
+    /// Returns the loaders in the order in which they are tried. A `suite.toml` takes precedence
+    /// over the checkout's built-in rules for a suite with that name.
     pub fn loaders(&self) -> impl Iterator<Item = &dyn Loader> {
         let loaders: [Option<&dyn Loader>; 4] = [
             self.test262.as_ref().map(|loader| loader as _),
@@ -136,12 +140,13 @@ impl Project {
         self.loaders().find(|loader| loader.recognizes(dir, name))
     }
 
-    /// Whether all suites are those of a `suite.toml` or of `--gtest`.
+    /// Whether all suites come from a `suite.toml` or from `--gtest`.
     pub fn has_only_custom_suites(&self) -> bool {
         self.run.rules.layout == Layout::Plain && self.test262.is_none() && self.wpt.is_none()
     }
 
-    /// Returns the names at the top of the project's test262, with which entries of lists may begin.
+    /// Returns the top-level directories of the project's test262, which list entries may start
+    /// with.
     pub fn test262_dirs(&self) -> Vec<String> {
         self.test262.iter().flat_map(Test262Loader::dirs).collect()
     }

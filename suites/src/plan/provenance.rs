@@ -1,4 +1,5 @@
-//! Why a test is skipped, is expected to fail, has a flag or lacks a variant (`runner why`). No run asks for any of this.
+//! Explains why a test is skipped, is expected to fail, has a flag or lacks a variant. Used only by
+//! `runner why`, never by a run.
 
 use std::path::Path;
 
@@ -13,35 +14,38 @@ use crate::files::select::Pattern;
 use crate::kind::{DEFAULT, Source};
 use crate::kit::cause::Cause;
 
-/// What a tree says about one test, and where.
+/// A test's configuration in a tree, and where each part of it comes from.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Provenance {
     /// The test's file, relative to the root.
     pub source: Option<String>,
     /// Why the test is not even listed.
-    pub left_out: Option<Cause>,
-    /// Why it is not among the tests that run if none are named.
+    pub excluded: Option<Cause>,
+    /// Why the test does not run by default.
     pub not_by_default: Option<String>,
-    /// The test's instances; only one without a variant if it is skipped before it has any.
+    /// The test's instances. A test that is skipped before variants are applied has a single
+    /// instance without a variant.
     pub instances: Vec<InstanceProvenance>,
-    /// The tree's variants that it has no instance in.
+    /// The tree's variants in which the test has no instance.
     pub lacks: Vec<LackedVariants>,
 }
 
-/// What a tree says about a test in one variant.
+/// A test's configuration in one variant.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct InstanceProvenance {
-    /// The part of its name in brackets, such as `default, strict`.
+    /// The parenthesised part of the name, such as `default, strict`.
     pub variation: String,
-    /// Why it is skipped, or cannot run.
+    /// Why the instance is skipped or cannot run.
     pub skipped: Option<Cause>,
-    /// The outcomes that are as expected; empty if it does not run.
+    /// The expected outcomes. Empty if the instance does not run.
     pub expected: Vec<&'static str>,
-    /// The reason for these, unless it is one of `rules`: flags that contradict each other, or a doubt.
+    /// The reason for the expected outcomes if it is not in `rules`: contradictory flags, or
+    /// something in the tree that was not understood.
     pub expected_because: Option<String>,
-    /// The instance's time limit in seconds.
-    pub time_limit: Option<f64>,
-    /// All rules that match it. The outcomes of a later file replace those of an earlier one.
+    /// The instance's timeout in seconds.
+    pub timeout: Option<f64>,
+    /// All rules that match the instance. The outcomes from a later file replace those from an
+    /// earlier one.
     pub rules: Vec<MatchedRule>,
     /// The instance's flags, except the seed.
     pub flags: Vec<GivenFlags>,
@@ -52,9 +56,9 @@ pub struct InstanceProvenance {
 pub struct MatchedRule {
     /// The rule, with the conditions that hold.
     pub rule: Cause,
-    /// The rule's words, flags and settings.
+    /// The rule's keywords, flags and settings.
     pub says: Vec<String>,
-    /// The reason that its author gives, or the comment above it.
+    /// The rule's stated reason, or the comment above it.
     pub comment: Option<String>,
 }
 
@@ -63,7 +67,7 @@ pub struct MatchedRule {
 pub struct GivenFlags {
     /// The flags.
     pub flags: Vec<String>,
-    /// What gives them.
+    /// Where the flags come from.
     pub from: Cause,
 }
 
@@ -86,8 +90,8 @@ impl LackedVariants {
 }
 
 impl Tree {
-    /// Returns the full names (`suite/name`) of the selected tests, with those of files that were asked for by name but
-    /// that their suite leaves out.
+    /// Returns the full names (`suite/name`) of the selected tests, plus files that were requested
+    /// by name but that their suite does not list.
     pub fn selected_names(&self) -> Vec<String> {
         let found = self.tests().map(Test::full_name);
         let unlisted = self.selectors.iter().filter_map(|selector| {
@@ -99,12 +103,12 @@ impl Tree {
         found.chain(unlisted).collect()
     }
 
-    /// Explains one of [`Self::selected_names`]. Reads the files that it names.
+    /// Explains one of [`Self::selected_names`]. Reads the files that the explanation refers to.
     pub fn provenance(&self, path: &str) -> Option<Provenance> {
         match self.tests().find(|test| test.full_name() == path) {
-            Some(test) => Some(Explained(test).provenance()),
+            Some(test) => Some(Explainer(test).provenance()),
             None => Some(Provenance {
-                left_out: Some(self.unlisted(path)?),
+                excluded: Some(self.unlisted(path)?),
                 ..Provenance::default()
             }),
         }
@@ -123,21 +127,21 @@ impl Tree {
 }
 
 /// The test that is being explained.
-struct Explained<'a>(Test<'a>);
+struct Explainer<'a>(Test<'a>);
 
-impl Explained<'_> {
+impl Explainer<'_> {
     fn provenance(&self) -> Provenance {
         let listed = self.0.listed();
-        let left_out = if listed.is_empty() {
-            self.withheld()
+        let excluded = if listed.is_empty() {
+            self.source_skip_cause()
         } else {
             None
         };
         let has_variants =
-            left_out.is_none() && listed.iter().all(|instance| instance.variant().is_some());
+            excluded.is_none() && listed.iter().all(|instance| instance.variant().is_some());
         Provenance {
             source: self.source(),
-            left_out,
+            excluded,
             not_by_default: self.not_by_default(),
             instances: listed
                 .iter()
@@ -151,7 +155,7 @@ impl Explained<'_> {
         }
     }
 
-    /// Returns why the test's suite does not run unless it is named, if that is so.
+    /// Returns why the test's suite does not run by default, if it does not.
     fn not_by_default(&self) -> Option<String> {
         let tree = self.0.tree;
         let suite = &self.0.suite.name;
@@ -180,8 +184,8 @@ impl Explained<'_> {
         }
     }
 
-    fn withheld(&self) -> Option<Cause> {
-        self.0.ask(|source| source.withheld())?
+    fn source_skip_cause(&self) -> Option<Cause> {
+        self.0.with_source(|source| source.skip_cause())?
     }
 
     fn instance(&self, instance: Instance<'_>) -> InstanceProvenance {
@@ -194,16 +198,16 @@ impl Explained<'_> {
         };
         let case = made.as_ref().ok();
         let expectation = case.map(|case| &case.expectation);
-        // The reason that the rules give is among `rules` already.
+        // The reason from the rules is already in `rules`.
         let by_rules = instance.expectation(None).reason;
         InstanceProvenance {
             variation: instance.name().variation(),
             expected: expectation.map(Expectation::words).unwrap_or_default(),
-            expected_because: expectation.and_then(|it| match &it.reason {
-                Some(reason) if it.reason != by_rules => Some(reason.clone()),
-                _ => it.doubt.clone(),
+            expected_because: expectation.and_then(|actual| match &actual.reason {
+                Some(reason) if actual.reason != by_rules => Some(reason.clone()),
+                _ => actual.doubt.clone(),
             }),
-            time_limit: case.map(|case| case.timeout.as_secs_f64()),
+            timeout: case.map(|case| case.timeout.as_secs_f64()),
             flags: case
                 .map(|case| self.flags(case, instance, &rules))
                 .unwrap_or_default(),
@@ -216,14 +220,14 @@ impl Explained<'_> {
         let cause = match &skip.place {
             Some((file, line)) => {
                 let mut causes = rules.iter().map(|matched| &matched.rule);
-                let is_it = |cause: &&Cause| {
+                let is_skip_rule = |cause: &&Cause| {
                     (cause.file.as_deref(), cause.line) == (file.to_str(), Some(*line))
                         && cause.what.starts_with(&rule(&skip.rule, &[]).what)
                 };
-                causes.find(is_it).cloned()
+                causes.find(is_skip_rule).cloned()
             }
             None => self
-                .withheld()
+                .source_skip_cause()
                 .filter(|cause| cause.what.starts_with(&skip.rule)),
         };
         cause.unwrap_or_else(|| Cause::new(skip.to_string()))
@@ -249,7 +253,7 @@ impl Explained<'_> {
                 .unwrap_or_default();
             MatchedRule {
                 rule: rule(&source.rule, &conditions).at(own.path_of(source), source.line),
-                says: says(source.outcomes, &source.flags),
+                says: rule_terms(source.outcomes, &source.flags),
                 comment: comment_above(&String::from_utf8_lossy(&text), source.line),
             }
         };
@@ -264,13 +268,13 @@ impl Explained<'_> {
                 .key
                 .variant
                 .map(|variant| (variant, instance.key.strict));
-            // A test's own name may skip it, which is on no line.
+            // A test can be skipped because of its name, in which case the entry has no line.
             let mut entries: Vec<_> = layer
                 .matching(test, part)
                 .filter(|entry| entry.line > 0)
                 .collect();
             entries.sort_by_key(|entry| entry.line);
-            // A file may have thousands of lines about its subtests, so the first one stands for all.
+            // A file may have thousands of lines for a test's subtests, so show only the first.
             let of_subtests: Vec<_> = entries
                 .extract_if(.., |entry| entry.subtests.is_some())
                 .collect();
@@ -286,7 +290,7 @@ impl Explained<'_> {
                 MatchedRule {
                     rule: rule(&entry.text, &[&entry.condition]).at(&layer.file.path, entry.line),
                     says: [
-                        says(entry.outcomes, &entry.flags),
+                        rule_terms(entry.outcomes, &entry.flags),
                         entry.settings.described(),
                     ]
                     .concat(),
@@ -306,12 +310,15 @@ impl Explained<'_> {
     ) -> Vec<GivenFlags> {
         let tree = self.0.tree;
         let root = tree.run.root();
-        let own = self.0.ask(|source| source.own_flags()).unwrap_or_default();
-        let words = case.relative_argv();
+        let own = self
+            .0
+            .with_source(|source| source.kind_flags())
+            .unwrap_or_default();
+        let argv = case.relative_argv();
         let mut all: Vec<GivenFlags> = Vec::new();
         let mut add = |flags: &[String], cause: &dyn Fn(&str) -> Cause| {
-            // Suites remove flags, and a command need not have any.
-            for flag in flags.iter().filter(|flag| words.contains(flag)) {
+            // Suites can remove flags, so report only those that are in the final command.
+            for flag in flags.iter().filter(|flag| argv.contains(flag)) {
                 let from = cause(flag);
                 match all.iter_mut().find(|given| given.from == from) {
                     Some(given) => given.flags.push(flag.clone()),
@@ -323,17 +330,16 @@ impl Explained<'_> {
             }
         };
         let source = self.source().unwrap_or_default();
-        add(&own.written, &|flag| match Cause::new("the test").found_in(
-            root,
-            Path::new(&source),
-            "Flags:",
-            flag,
-        ) {
-            Cause { line: None, .. } => {
-                Cause::new("the suite").found_in(root, &own.suite_file, "", flag)
-            }
-            cause => cause,
-        });
+        add(
+            &own.from_source,
+            &|flag| match Cause::new("the test").found_in(root, Path::new(&source), "Flags:", flag)
+            {
+                Cause { line: None, .. } => {
+                    Cause::new("the suite").found_in(root, &own.suite_file, "", flag)
+                }
+                cause => cause,
+            },
+        );
         for matched in rules {
             add(&matched.says, &|_| matched.rule.clone());
         }
@@ -405,8 +411,8 @@ impl Explained<'_> {
             .select(tree.run.options.select.variants.as_deref(), &[])
             .unwrap_or_default();
         Cause::new(match is_selected {
-            true if self.0.suite.answer.is_some() => {
-                "the tree's own runner lists no test of exactly this name"
+            true if self.0.suite.upstream_suite.is_some() => {
+                "the upstream runner lists no test with exactly this name"
             }
             true => "a predictable build cannot check it",
             false if asked.iter().any(|one| one.name == variant) => {
@@ -428,7 +434,7 @@ fn rule(text: &str, conditions: &[&String]) -> Cause {
     Cause::new(format!("rule '{text}'{}", conditions.join(",")))
 }
 
-fn says(outcomes: Outcomes, flags: &[String]) -> Vec<String> {
+fn rule_terms(outcomes: Outcomes, flags: &[String]) -> Vec<String> {
     outcomes
         .to_string()
         .split_terminator(", ")
@@ -437,7 +443,8 @@ fn says(outcomes: Outcomes, flags: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Returns the comment above a block of rules in a status file, which is where V8 names the bug.
+/// Returns the comment above a block of rules in a status file, which is where V8 references the
+/// bug.
 fn comment_above(text: &str, line: usize) -> Option<String> {
     let above: Vec<&str> = text
         .lines()

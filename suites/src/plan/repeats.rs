@@ -1,11 +1,11 @@
-//! Running each test several times, and in a random order: how often, under which names, and with
-//! which seeds.
+//! Repeats and shuffles tests: the number of rounds, and the name and seed for each round.
 
 use std::num::NonZeroU32;
 
 use flotilla_messages::{Arg, Entry, TestCase, TestName};
 
-/// The lowest bit of a [`CaseId`]'s product and round. The bits below are the tree's own id.
+/// The lowest bit of a [`CaseId`]'s product and round. The bits below it are the id within the
+/// tree.
 pub(crate) const TREE_BITS: u32 = 48;
 /// The maximum number of products times rounds that an id has room for.
 pub const MAX_RUNS: u32 = 1 << (u64::BITS - TREE_BITS);
@@ -16,15 +16,16 @@ pub enum Repeats {
     /// Each test runs once.
     #[default]
     Once,
-    /// Each test runs this many times with the same seed (`--stress`, and `--random-seed-stress-count` with
-    /// `--random-seed`).
+    /// Each test runs this many times with the same seed (`--stress`, and
+    /// `--random-seed-stress-count` with `--random-seed`).
     Same(NonZeroU32),
     /// Each test runs this many times, with a new seed each time (`--random-seed-stress-count`).
     Seeds(NonZeroU32),
-    /// Tests run with new seeds until the run is ended or two million tests were listed
+    /// Tests run with new seeds until the run is stopped or two million tests have been listed
     /// (`--random-seed-stress-count=0`).
     Endless,
-    /// As [`Self::Endless`], but always with the same seed (`--random-seed-stress-count=0` with `--random-seed`).
+    /// As [`Self::Endless`], but always with the same seed (`--random-seed-stress-count=0` with
+    /// `--random-seed`).
     EndlessSame,
 }
 
@@ -37,17 +38,17 @@ impl Repeats {
         }
     }
 
-    /// True if rounds continue until the run is ended.
+    /// Whether rounds continue until the run is stopped.
     pub(crate) fn is_endless(self) -> bool {
         matches!(self, Self::Endless | Self::EndlessSame)
     }
 
-    /// True if each round has a seed of its own.
+    /// Whether each round has a different seed.
     pub fn has_seeds(self) -> bool {
         matches!(self, Self::Seeds(_) | Self::Endless)
     }
 
-    /// Returns the seed of a round; `first` is the run's own seed.
+    /// Returns the seed of a round. `first` is the run's seed.
     pub(crate) fn seed(self, first: i64, round: u32) -> i64 {
         if self.has_seeds() {
             seed_of(first, round)
@@ -56,13 +57,14 @@ impl Repeats {
         }
     }
 
-    /// True if a test may run more than once.
+    /// Whether a test may run more than once.
     pub fn is_several(self) -> bool {
         !matches!(self.rounds(1), 0 | 1)
     }
 
-    /// Returns the text that distinguishes a test's run in this round from its runs in other rounds.
-    pub(crate) fn words(self, round: u32, seed: i64) -> Option<String> {
+    /// Returns the label that distinguishes a test's run in this round from its runs in other
+    /// rounds.
+    pub(crate) fn label(self, round: u32, seed: i64) -> Option<String> {
         match self {
             Self::Same(count) if count.get() > 1 => Some(format!("run {} of {count}", round + 1)),
             Self::Seeds(count) if count.get() > 1 => Some(format!("seed {seed}")),
@@ -87,9 +89,9 @@ impl Repeats {
     }
 }
 
-/// Returns the seed of a round, counted from 0. Round 0 has the run's own seed, so that it equals a run without
-/// repeats. The seeds of later rounds are derived from it. The result is never 0 in later rounds, because engines take
-/// 0 for no seed. V8 draws each seed at random (V8 13.8 testproc/seed.py).
+/// Returns the seed of a 0-based round. Round 0 uses the run's seed, so that it matches a run
+/// without repeats. The seeds of later rounds are derived from it and are never 0, which engines
+/// treat as no seed. V8 draws each seed at random (V8 13.8 testproc/seed.py).
 pub fn seed_of(first: i64, round: u32) -> i64 {
     if round == 0 {
         return first;
@@ -104,7 +106,8 @@ pub fn seed_of(first: i64, round: u32) -> i64 {
     }
 }
 
-/// Returns a number that looks unrelated to that of any neighbour (the last step of SplitMix64).
+/// Scrambles a number so that neighbouring inputs give unrelated outputs (the last step of
+/// SplitMix64).
 pub(crate) fn mixed(number: u64) -> u64 {
     let mut mixed = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -125,11 +128,13 @@ pub fn reseed(case: &mut TestCase, from: i64, to: i64) {
     case.random_seed = case.random_seed.map(|_| to);
 }
 
-/// Returns the entries of each round in a random order. Each round is listed completely before its first test.
+/// Returns the entries of each round in a random order. Each round is listed completely before its
+/// first test.
 ///
-/// A test's place depends on the seed, the round and the test's own id, not on the other tests: two tests keep their
-/// order if others are left out. So a test that fails only after another one can be found by running fewer and fewer.
-/// `round` returns the round of an entry; the entries of a round follow one another.
+/// A test's position depends on the seed, the round and the test's id, but not on the other tests,
+/// so two tests keep their relative order if others are excluded. A test that fails only after
+/// another one can therefore be found by bisection. `round` returns the round of an entry; the
+/// entries of a round must be consecutive.
 pub fn shuffled<'a>(
     entries: impl Iterator<Item = Entry> + Send + 'a,
     seed: u32,

@@ -1,11 +1,12 @@
-//! Divides the tests among several runs (`--shard-count`, `--shard-run`), exactly as the tree's own runner would.
+//! Divides the tests among several runs (`--shard-count`, `--shard-run`), exactly as the upstream
+//! runner would.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
 
 use flotilla_messages::{CaseId, Cases};
 
-use super::instance::{Instance, Past};
+use super::instance::{HistoryUse, Instance};
 use super::test::Test;
 use super::tree::Tree;
 use crate::expectations::Outcomes;
@@ -39,15 +40,17 @@ impl Tree {
 }
 
 impl<'a> Test<'a> {
-    /// Returns the instances that are divided among the shards; `None` if the test is left out before variants.
+    /// Returns the instances that are divided among the shards, or `None` if the test is skipped
+    /// before variants are applied.
     ///
-    /// The history has no say in this: each shard of a CI has its own, and all must divide the same list.
+    /// The history is ignored, because each CI shard has a different one and all shards must divide
+    /// the same list.
     fn to_divide(mut self) -> Option<Vec<Instance<'a>>> {
         self.outcomes = self.outcomes.without_history();
-        if self.is_left_out() {
+        if self.is_excluded() {
             return None;
         }
-        let mut instances = self.instances(Past::Ignored);
+        let mut instances = self.instances(HistoryUse::Ignored);
         instances.retain(|instance| instance.skip_reason().is_none());
         Some(instances)
     }
@@ -57,8 +60,8 @@ impl<'a> Test<'a> {
         let Some(shard) = self.tree.run.options.shard else {
             return true;
         };
-        // Other shards have another history, and do not know that such a test is skipped. So the shard that would have run it
-        // reports it.
+        // Other shards have a different history and do not know that this test is skipped, so the
+        // shard that would have run it reports it.
         if self.outcomes.has(Outcomes::FLAKY_IN_HISTORY)
             && let Some(first) = self.to_divide().unwrap_or_default().first()
         {
@@ -77,7 +80,7 @@ fn has_hash(shard: Shard, id: &str) -> bool {
     )
 }
 
-/// Returns a shard's part of the items when they are dealt in turn.
+/// Returns a shard's share of the items when they are distributed round-robin.
 fn deal<T>(shard: Shard, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
     let own = (0..)
         .zip(items)
@@ -85,7 +88,7 @@ fn deal<T>(shard: Shard, items: impl IntoIterator<Item = T>) -> impl Iterator<It
     own.map(|(_, item)| item)
 }
 
-/// Deals whole tests. A test takes a turn even if all of its instances are skipped.
+/// Distributes whole tests. A test takes up a position even if all of its instances are skipped.
 fn deal_tests(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
     deal(shard, tree.tests().filter_map(Test::to_divide))
         .flatten()
@@ -93,9 +96,9 @@ fn deal_tests(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
         .collect()
 }
 
-/// Deals instances, and begins again with the first shard in each suite.
+/// Distributes instances, restarting at the first shard for each suite.
 fn deal_instances_by_suite(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
-    // These runners move slow tests to the front only after sharding, so the order in which tests were found counts.
+    // These runners move slow tests to the front only after sharding, so use the discovery order.
     let mut rows: Vec<_> = tree.test_files().iter().collect();
     rows.sort_by_key(|(_, row)| (row.suite, row.found()));
     let mut members = HashSet::new();
@@ -108,7 +111,7 @@ fn deal_instances_by_suite(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
     members
 }
 
-/// Deals instances in the order of the paths of their files.
+/// Distributes instances in the order of their file paths.
 fn deal_instances_by_file(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
     let mut ids: Vec<CaseId> = tree
         .tests()

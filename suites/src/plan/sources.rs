@@ -1,4 +1,4 @@
-//! Says where the scripts of the selected suites are, as opposed to the engine and its sources.
+//! Locates the scripts of the selected suites, as opposed to the engine and its sources.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -7,14 +7,15 @@ use flotilla_messages::case::normalize;
 
 use super::products::Products;
 
-/// The places of the selected suites' tests and of what these load. All paths are absolute.
+/// The locations of the selected suites' tests and of the files that they load. All paths are
+/// absolute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TestSources {
-    /// The directories that have the tests and their harness. The test root is one of them, because tests load files that
-    /// lie beside their suite, such as Node's `test/common`. A directory that contains the root is none, unless the
-    /// whole tree is one suite.
+    /// The directories that contain the tests and their harness. This includes the test root,
+    /// because tests load files from next to their suite, such as Node's `test/common`. It excludes
+    /// any directory that contains the root, unless the whole tree is one suite.
     pub directories: BTreeSet<PathBuf>,
-    /// What the suites name as their `inputs`. It may belong to the tests or to the engine.
+    /// The `inputs` that the suites declare. These may belong to the tests or to the engine.
     pub inputs: BTreeSet<PathBuf>,
 }
 

@@ -1,6 +1,5 @@
-//! A selected test, and the instances that it has: one for each variant, and in test262 for each
-//! mode and phase. The tree remembers which sources it has read recently, and which tests it has
-//! skipped.
+//! A selected test and its instances: one for each variant and, in test262, for each mode and
+//! phase. Also contains the tree's cache of recently read sources and its record of skipped tests.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -8,17 +7,17 @@ use std::sync::{Arc, Mutex};
 use flotilla_messages::{CaseId, Entry, Labels};
 use flotilla_os::lock;
 
-use super::instance::{Instance, InstanceKey, Past, SkipReason};
+use super::instance::{HistoryUse, Instance, InstanceKey, SkipReason};
 use super::tree::{Suite, Tree};
 use crate::expectations::{AppliedRule, Outcomes, Subject};
 use crate::kind::{
-    DEFAULT, PreparedTest, SkippedByHost, Source, Strictness, TestError, TestKey, TestRef,
+    DEFAULT, PreparedTest, Source, SourceSkip, Strictness, TestError, TestKey, TestRef,
 };
 
 /// The variant, besides `default`, in which tests marked FAST_VARIANTS run.
 const FAST: &str = "turbofan";
 
-/// A selected test before variants, with the tree and the suite that it belongs to.
+/// A selected test before variants are applied, with the tree and the suite that it belongs to.
 #[derive(Clone, Copy)]
 pub struct Test<'a> {
     pub tree: &'a Tree,
@@ -29,7 +28,7 @@ pub struct Test<'a> {
     pub name: &'a str,
     /// The key by which the suite's kind identifies the test.
     pub key: TestKey,
-    /// The outcomes that hold in all variants alike.
+    /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
 }
 
@@ -39,12 +38,12 @@ impl<'a> Test<'a> {
         [&self.suite.name, "/", self.name].concat()
     }
 
-    /// Returns the test as its expectations know it.
+    /// Returns the test in the form that expectations are matched against.
     pub fn subject(self) -> Subject<'a> {
         self.suite.subject(self.name, self.key)
     }
 
-    /// Returns the test as its suite's kind knows it.
+    /// Returns the reference by which the suite's kind identifies the test.
     pub fn to_ref(self) -> TestRef<'a> {
         TestRef {
             name: self.name,
@@ -58,22 +57,25 @@ impl<'a> Test<'a> {
         self.suite.source(self.to_ref())
     }
 
-    /// Returns the data that the test's instances share. Reads the source unless it was read recently.
+    /// Returns the data that the test's instances share. Reads the source unless it was read
+    /// recently.
     pub fn prepared(self) -> Arc<PrepareResult> {
         self.tree
             .cache
             .get(self.index, || self.suite.kind.prepare(self.to_ref()))
     }
 
-    /// Asks the test's source a question. There is no answer if the source cannot be read: the test reports that when it runs.
-    pub fn ask<T>(self, question: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
-        self.prepared().as_deref().ok().map(question)
+    /// Calls `query` with the prepared test. Returns `None` if the source cannot be read; the test
+    /// reports that error when it runs.
+    pub fn with_source<T>(self, query: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
+        self.prepared().as_deref().ok().map(query)
     }
 
-    /// Like [`Self::ask`], but reads no source in suites whose sources have no say in which instances there are.
-    fn ask_if_source_chooses<T>(self, question: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
-        if self.suite.info.sources_choose {
-            self.ask(question)
+    /// Like [`Self::with_source`], but returns `None` without reading the source if the suite's
+    /// sources do not affect which instances exist.
+    fn with_source_if_needed<T>(self, query: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
+        if self.suite.info.instances_depend_on_source {
+            self.with_source(query)
         } else {
             None
         }
@@ -82,19 +84,19 @@ impl<'a> Test<'a> {
     /// Returns the test's labels; `None` in a suite without labels, and if the test cannot be read.
     pub fn labels(self) -> Option<Labels> {
         self.suite.info.scoring?;
-        self.ask(|source| source.labels(self.name))?
+        self.with_source(|source| source.labels(self.name))?
     }
 
     /// Returns the modes that the test runs in.
     pub fn strictness(self) -> Strictness {
-        self.ask_if_source_chooses(|source| source.strictness())
+        self.with_source_if_needed(|source| source.strictness())
             .unwrap_or_default()
     }
 
-    /// Returns the modes that the test runs in; `None` if its source says that it has no instances.
+    /// Returns the modes that the test runs in, or `None` if its source gives it no instances.
     pub fn running_strictness(self) -> Option<Strictness> {
         let is_withheld =
-            self.ask_if_source_chooses(|source| source.is_left_out() || source.skipped().is_some());
+            self.with_source_if_needed(|source| source.is_excluded() || source.skipped().is_some());
         if is_withheld == Some(true) {
             None
         } else {
@@ -103,17 +105,18 @@ impl<'a> Test<'a> {
     }
 
     /// Returns why the test is skipped because of its source, whatever its status.
-    pub fn skipped_by_host(self) -> Option<SkippedByHost> {
-        self.ask_if_source_chooses(|source| source.skipped().cloned())?
+    pub fn source_skip(self) -> Option<SourceSkip> {
+        self.with_source_if_needed(|source| source.skipped().cloned())?
     }
 
-    /// Returns the rule that skips one of the test's features. Reads its source only if there are such rules.
+    /// Returns the rule that skips one of the test's features. Reads its source only if there are
+    /// such rules.
     pub fn feature_rule(self) -> Option<AppliedRule<'a>> {
         let status = &self.suite.status;
         if self.tree.run.options.select.run_skipped || !status.skips_features() {
             return None;
         }
-        self.ask_if_source_chooses(|source| status.feature_rule(source.features()))?
+        self.with_source_if_needed(|source| status.feature_rule(source.features()))?
     }
 
     /// Returns why the rules, the options or the build skip the test before variants are applied.
@@ -129,14 +132,14 @@ impl<'a> Test<'a> {
         self.feature_rule().map(|_| SkipReason::Feature)
     }
 
-    /// Whether none of the test's instances runs, whatever its host can do.
-    pub fn is_left_out(self) -> bool {
-        // A rule that skips a test in all variants alike skips it in each of them.
+    /// Whether none of the test's instances runs, regardless of what its host supports.
+    pub fn is_excluded(self) -> bool {
+        // A rule that skips the test as a whole also skips each of its variants.
         self.tree.skip_reason(self.outcomes) == Some(SkipReason::Rule)
             || self.skipped_before_variants().is_some()
     }
 
-    /// Whether the test runs only in the fast variants, with flags of their own.
+    /// Whether the test runs only in the fast variants, which have different flags.
     pub fn is_fast(self) -> bool {
         self.suite.info.variants.fast
             || self.outcomes.has(Outcomes::FAST_VARIANTS)
@@ -157,34 +160,42 @@ impl<'a> Test<'a> {
 
     /// Returns the variants that the test runs in, as indices into those of the run.
     pub fn variants(self) -> impl Iterator<Item = usize> {
-        let also = self.suite.info.variants.also;
+        let forced_variant = self.suite.info.variants.forced_variant;
         let own = self.suite.kind.variants_of(self.key);
         (0..self.tree.variants.len()).filter(move |&index| {
             let name = self.tree.variants[index].name.as_str();
             if let Some(own) = &own {
                 return own.contains(&name);
             }
-            let is_wanted = index < self.tree.selected_variants || also == Some(index);
+            let is_wanted = index < self.tree.selected_variants || forced_variant == Some(index);
             is_wanted && self.may_run_in(name)
         })
     }
 
-    /// Returns the pseudo-instance that stands for the test where it is skipped before it has variants.
+    /// Returns the pseudo-instance that represents the test when it is skipped before variants are
+    /// applied.
     pub fn whole(self) -> Instance<'a> {
         self.instance(InstanceKey::BASE)
     }
 
     /// Returns one of the test's instances.
     pub fn instance(self, key: InstanceKey) -> Instance<'a> {
-        let answered = self.suite.answered(self.name, self.key).unwrap_or_default();
-        let own = answered.iter().find(|it| it.key == key).map(|it| &it.own);
+        let upstream_instances = self
+            .suite
+            .upstream_instances(self.name, self.key)
+            .unwrap_or_default();
+        let upstream = upstream_instances
+            .iter()
+            .find(|listed| listed.key == key)
+            .map(|listed| &listed.upstream);
         let status = &self.suite.status;
-        let outcomes = match (key.variant, own) {
-            (Some(variant), Some(own)) => {
-                // The runner does not know the history.
-                let remembered = self.outcomes.difference(self.outcomes.without_history());
+        let outcomes = match (key.variant, upstream) {
+            (Some(variant), Some(upstream)) => {
+                // The upstream runner has no access to the history, so add the marks that come from
+                // it.
+                let from_history = self.outcomes.difference(self.outcomes.without_history());
                 let part = Some((variant, key.strict));
-                status.layered(self.subject(), own.outcomes() | remembered, part)
+                status.layered(self.subject(), upstream.outcomes() | from_history, part)
             }
             (Some(variant), None) => {
                 status.outcomes_of(self.subject(), self.outcomes, variant, key.strict)
@@ -195,48 +206,52 @@ impl<'a> Test<'a> {
             test: self,
             key,
             outcomes,
-            own,
+            upstream,
         }
     }
 
-    /// Returns the instances that `--exclude`, `--filter` and `--one-mode` leave, skipped ones included, in the order they start.
-    pub fn instances(self, past: Past) -> Vec<Instance<'a>> {
+    /// Returns the instances that pass `--exclude`, `--filter` and `--one-mode`, including skipped
+    /// ones, in start order.
+    pub fn instances(self, history: HistoryUse) -> Vec<Instance<'a>> {
         let mut instances = self.read_instances();
-        if let Some(answered) = self.suite.answered(self.name, self.key) {
-            // The runner does not name what its status file skips. These stay, to be counted or to be run after all.
+        if let Some(upstream_instances) = self.suite.upstream_instances(self.name, self.key) {
+            // The upstream runner does not list what its status file skips. Keep those instances,
+            // so that they can be counted as skipped or run anyway.
             let status = &self.suite.status.own;
             let is_all_skipped =
-                answered.is_empty() && status.outcomes(self.name).has(Outcomes::SKIP);
+                upstream_instances.is_empty() && status.outcomes(self.name).has(Outcomes::SKIP);
             let is_skipped = |variant| {
                 status
                     .outcomes_of_variant(self.name, variant)
                     .has(Outcomes::SKIP)
             };
-            instances.retain(|it| {
-                it.own.is_none() && (is_all_skipped || it.key.variant.is_some_and(is_skipped))
+            instances.retain(|instance| {
+                instance.upstream.is_none()
+                    && (is_all_skipped || instance.key.variant.is_some_and(is_skipped))
             });
-            instances.extend(answered.iter().map(|it| self.instance(it.key)));
+            instances.extend(upstream_instances.iter().map(|it| self.instance(it.key)));
         }
         if self.tree.run.options.test262.one_mode && self.strictness() == Strictness::Both {
             instances.retain(|instance| !instance.key.strict);
         }
-        instances.retain(|instance| instance.passes_filters(past));
+        instances.retain(|instance| instance.passes_filters(history));
         instances
     }
 
-    /// Returns the instances by our own reading of the tree.
+    /// Returns the instances according to our native listing of the tree.
     fn read_instances(self) -> Vec<Instance<'a>> {
         let Some(strictness) = self.running_strictness() else {
             return Vec::new();
         };
-        // A test whose source cannot be read has one phase. It is listed once for each variant, and reports its error when it
-        // runs.
+        // A test whose source cannot be read has one phase. It is listed once for each variant, and
+        // reports its error when it runs.
         let has_phases = self.outcomes.has(Outcomes::FAIL_PHASE_ONLY)
             && strictness != Strictness::Module
-            && self.ask_if_source_chooses(|_| ()).is_some();
+            && self.with_source_if_needed(|_| ()).is_some();
         let phases: &[bool] = if has_phases { &[false, true] } else { &[false] };
 
-        // The nesting of these loops is the order of V8's generator, on which the ids of instances and the shards depend.
+        // These loops are nested in the same order as V8's generator, because instance ids and
+        // shards depend on it.
         let mut instances = Vec::new();
         for &second_phase in phases {
             for variant in self.variants() {
@@ -251,29 +266,30 @@ impl<'a> Test<'a> {
         instances
     }
 
-    /// Returns what a listing shows of the test: the instances of this shard, and those that are skipped.
+    /// Returns what a listing shows of the test: the instances of this shard, and those that are
+    /// skipped.
     pub fn listed(self) -> Vec<Instance<'a>> {
         let mut listed;
-        if self.skipped_before_variants().is_some() || self.skipped_by_host().is_some() {
+        if self.skipped_before_variants().is_some() || self.source_skip().is_some() {
             listed = vec![self.whole()];
-            listed.retain(|whole| whole.passes_filters(Past::Known));
+            listed.retain(|whole| whole.passes_filters(HistoryUse::Used));
         } else {
-            listed = self.instances(Past::Known);
+            listed = self.instances(HistoryUse::Used);
             listed.retain(|instance| instance.skip_reason().is_some() || instance.is_in_shard());
         }
         listed
     }
 
-    /// Returns the instances that this run runs, and notes those that it skips for its summary.
+    /// Returns the instances to run, and records the skipped ones for the summary.
     pub fn entries(self) -> Vec<Entry> {
-        // The status is looked at first, so that the source of a test that a rule skips is never read.
-        let unable = if self.is_left_out() {
+        // Check the status first, so that the source of a test that a rule skips is never read.
+        let unsupported = if self.is_excluded() {
             self.suite.info.skipped.map(String::from)
-        } else if let Some(skipped) = self.skipped_by_host() {
+        } else if let Some(skipped) = self.source_skip() {
             skipped.by_host.then_some(skipped.reason)
         } else {
             let (runnable, skipped): (Vec<_>, Vec<_>) = self
-                .instances(Past::Known)
+                .instances(HistoryUse::Used)
                 .into_iter()
                 .partition(|instance| instance.skip_reason().is_none());
             self.note_skipped(&skipped);
@@ -282,18 +298,19 @@ impl<'a> Test<'a> {
                 .filter(|instance| instance.is_in_shard());
             return own.map(Instance::entry).collect();
         };
-        // The test is skipped as a whole. If `--filter` leaves it out as well, the user has not asked for it, and it does not
-        // count as skipped.
-        if self.whole().passes_filters(Past::Known)
+        // The test is skipped as a whole. If `--filter` also excludes it, the user did not ask for
+        // it, so it is not counted as skipped.
+        if self.whole().passes_filters(HistoryUse::Used)
             && self.note_skipped(&[self.whole()])
-            && let Some(reason) = unable
+            && let Some(reason) = unsupported
         {
-            self.tree.skipped.count_unable(reason);
+            self.tree.skipped.count_unsupported(reason);
         }
         Vec::new()
     }
 
-    /// Returns whether the instances count in this run, and have not been counted before.
+    /// Records skipped instances, unless another shard reports them or they are already recorded.
+    /// Returns whether they were added.
     fn note_skipped(self, instances: &[Instance<'_>]) -> bool {
         let keys = instances.iter().map(|instance| instance.key);
         !instances.is_empty()
@@ -319,11 +336,11 @@ impl Default for Cache {
 }
 
 impl Cache {
-    /// Enough slots for many threads and some look-ahead.
+    /// The number of cache slots: enough for many threads and some look-ahead.
     const SLOTS: usize = 64;
 
-    /// Returns the entry for `index`, or the result of `read` if it has no entry. Two threads may read the same test at
-    /// once; neither waits for the other.
+    /// Returns the cached entry for `index`, or else calls `read` and caches the result. Two
+    /// threads may read the same test concurrently; neither waits for the other.
     pub fn get(&self, index: u32, read: impl FnOnce() -> PrepareResult) -> Arc<PrepareResult> {
         let slot = index as usize % Self::SLOTS;
 
@@ -338,17 +355,17 @@ impl Cache {
     }
 }
 
-/// The skipped tests that the walk over the entries has met so far.
+/// The skipped tests encountered so far while iterating over the entries.
 #[derive(Debug, Default)]
 pub struct Skipped {
     ids: Mutex<Vec<CaseId>>,
     /// The number of tests that the host or the build cannot run, by reason.
-    unable: Mutex<BTreeMap<String, u64>>,
+    unsupported: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Skipped {
-    /// Adds the skipped instances of the test with the number `index`. Another walk, which meets the same tests, adds nothing,
-    /// and gets false.
+    /// Adds the skipped instances of test number `index`. Returns false without adding anything if
+    /// an earlier iteration already reached this test.
     pub fn add(&self, index: u32, instances: impl Iterator<Item = InstanceKey>) -> bool {
         let mut ids = lock(&self.ids);
         let last = ids.last().and_then(|id| InstanceKey::from_id(*id));
@@ -360,8 +377,8 @@ impl Skipped {
     }
 
     /// Counts a test that the host or the build cannot run.
-    pub fn count_unable(&self, reason: String) {
-        *lock(&self.unable).entry(reason).or_default() += 1;
+    pub fn count_unsupported(&self, reason: String) {
+        *lock(&self.unsupported).entry(reason).or_default() += 1;
     }
 
     /// Returns the number of skipped instances.
@@ -375,8 +392,8 @@ impl Skipped {
     }
 
     /// Returns the number of tests that the host or the build cannot run, by reason.
-    pub fn unable(&self) -> BTreeMap<String, u64> {
-        lock(&self.unable).clone()
+    pub fn unsupported(&self) -> BTreeMap<String, u64> {
+        lock(&self.unsupported).clone()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The selected tests before variants: a compact table in the order they start.
+//! A compact table of the selected tests in start order, before variants are applied.
 
 use super::narrow::Narrowing;
 use super::tree::Suite;
@@ -8,10 +8,11 @@ use crate::kind::{TestKey, TestRef};
 use crate::kit::error::ReadError;
 use crate::kit::map_in_parallel;
 
-/// The maximum number of suites that are walked at once. The first test waits for all of them.
+/// The maximum number of suites that are walked concurrently. The first test cannot start until all
+/// suites are walked.
 const WALKERS: usize = 3;
 
-/// A test before variants.
+/// A test before variants are applied.
 #[derive(Clone, Copy, Debug)]
 pub struct TestRow {
     name_start: u32,
@@ -20,7 +21,7 @@ pub struct TestRow {
     pub suite: u16,
     /// The key by which the suite's kind identifies the test.
     pub key: TestKey,
-    /// The test's outcomes in all variants alike.
+    /// The outcomes that apply in all variants.
     pub outcomes: Outcomes,
 }
 
@@ -47,25 +48,26 @@ pub enum StartOrder {
 pub struct TestFiles {
     /// All names, concatenated.
     names: String,
-    /// The tests in the order they start. Suites are in the order of selection, tests in the order of the walk.
+    /// The tests in the order they start. Suites are in the order of selection, tests in the order
+    /// of the walk.
     list: Vec<TestRow>,
     /// For each selector, whether it matched a test.
     matched: Vec<bool>,
     /// The number of tests that selectors matched.
     pub selected: usize,
-    /// The number of these that `--exclude` left out.
+    /// How many of those `--exclude` removed.
     pub excluded: usize,
     /// For each selector of `--exclude`, whether it matched one of these tests.
     excluding: Vec<bool>,
     /// Messages for the user from the walk.
     pub warnings: Vec<String>,
-    /// The first directory that could not be read. Tests are missing then.
+    /// The first directory that could not be read, in which case tests may be missing.
     pub unreadable: Option<ReadError>,
 }
 
 impl TestFiles {
-    /// Finds the tests of the suites that are left by `narrowing`, and puts them into `order`. `selectors` is the number
-    /// of selectors.
+    /// Discovers the suites' tests that pass `narrowing`, and sorts them by `order`. `selectors` is
+    /// the number of selectors.
     pub fn find(
         suites: &[Suite],
         selectors: usize,
@@ -92,10 +94,10 @@ impl TestFiles {
         // These sorts are stable, so that each part keeps its order.
         match order {
             StartOrder::Found => {}
-            StartOrder::First(words) => {
+            StartOrder::First(outcomes) => {
                 test_files
                     .list
-                    .sort_by_key(|test_file| !test_file.outcomes.has(words));
+                    .sort_by_key(|test_file| !test_file.outcomes.has(outcomes));
             }
             StartOrder::HeavyThenSlow => test_files.list.sort_by_key(|test_file| {
                 let heavy = test_file.outcomes.has(Outcomes::HEAVY);
@@ -119,19 +121,19 @@ impl TestFiles {
         let exclusions = narrowing.excluded(&suite.name);
         let narrows = !narrowing.is_empty();
         let mut visit = |name: &str, key: TestKey| {
-            let takes = |filter: &NameFilter, marks: &mut [bool]| {
+            let matches = |filter: &NameFilter, marks: &mut [bool]| {
                 let mark = |selector: usize| marks[selector] = true;
-                if key == TestKey::FOREIGN {
-                    filter.takes_part(name, mark)
+                if key == TestKey::UPSTREAM_ONLY {
+                    filter.matches_with_ancestors(name, mark)
                 } else {
-                    filter.takes(name, mark)
+                    filter.matches(name, mark)
                 }
             };
-            if !takes(&suite.filter, matched) {
+            if !matches(&suite.filter, matched) {
                 return;
             }
             *selected += 1;
-            if narrows && takes(&exclusions, excluding) {
+            if narrows && matches(&exclusions, excluding) {
                 *excluded += 1;
                 return;
             }
@@ -148,7 +150,8 @@ impl TestFiles {
             {
                 return;
             }
-            // No tree has 4 GiB of names. Tests beyond that limit are left out rather than mixed up.
+            // No real tree has 4 GiB of names. Tests beyond that limit are dropped rather than
+            // given the wrong name.
             let (Ok(name_start), Ok(name_len)) =
                 (u32::try_from(names.len()), u32::try_from(name.len()))
             else {
@@ -164,7 +167,7 @@ impl TestFiles {
             });
         };
         let walked = suite.walk(
-            &|prefix| suite.filter.may_take_below(prefix),
+            &|prefix| suite.filter.may_match_below(prefix),
             &mut visit,
             warnings,
         );
@@ -208,7 +211,7 @@ impl TestFiles {
             .unwrap_or_default()
     }
 
-    /// Returns the test of this number, counted from 0.
+    /// Returns the test with this 0-based number.
     pub fn get(&self, index: u32) -> Option<&TestRow> {
         self.list.get(index as usize)
     }
@@ -218,12 +221,12 @@ impl TestFiles {
         (0..).zip(&self.list)
     }
 
-    /// True if a selector matched any test.
+    /// Whether a selector matched any test.
     pub fn matched(&self, selector: usize) -> bool {
         self.matched.get(selector).copied().unwrap_or_default()
     }
 
-    /// True if a selector of `--exclude` left out any test.
+    /// Whether an `--exclude` selector removed any test.
     pub fn excludes(&self, exclusion: usize) -> bool {
         self.excluding.get(exclusion).copied().unwrap_or_default()
     }

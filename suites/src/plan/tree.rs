@@ -6,12 +6,12 @@ use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
-use super::answer::{Answer, Answered};
 use super::instance::{Instance, InstanceKey, Listed, SkipReason};
 use super::narrow::Narrowing;
 use super::project::Project;
 use super::test::{Cache, Skipped, Test};
 use super::test_files::{StartOrder, TestFiles};
+use super::upstream_suite::{UpstreamInstance, UpstreamSuite};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{
@@ -20,10 +20,10 @@ use crate::kind::{
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::option_groups::FlakyTests;
 
-/// A test tree, opened for one run. It knows all selected tests, and how to run each of them.
+/// A test tree, opened for one run. Provides all selected tests and the way to run each of them.
 ///
-/// Opening reads tables, configuration and status files. Directories are walked at first use, and sources are read when
-/// a test needs them. A tree can be used from several threads.
+/// Opening reads tables, configuration and status files. Directories are walked at first use, and
+/// sources are read when a test needs them. A tree can be used from several threads.
 #[derive(Debug)]
 pub struct Tree {
     pub(super) project: Project,
@@ -31,14 +31,15 @@ pub struct Tree {
     pub(super) run: Arc<RunFacts>,
     /// The name of the build in a run of several, which becomes part of the ids of its tests.
     pub(super) product: Option<String>,
-    /// The selected variants in the order they run, followed by variants that some suites always run in.
+    /// The selected variants in the order they run, followed by variants that some suites always
+    /// run in.
     pub(super) variants: Vec<Variant>,
     /// The number of selected variants in [`Self::variants`].
     pub(super) selected_variants: usize,
     pub(super) selectors: Vec<Selector>,
-    /// The word that TESTS consists of, if it selects the tests whose names contain it.
+    /// The single TESTS argument, if it is used as a substring of test names.
     pub(super) name_part: Option<String>,
-    /// What `--exclude` and `--filter` leave out.
+    /// The state of `--exclude` and `--filter`.
     pub(super) narrowing: Narrowing,
     pub(super) suites: Vec<Suite>,
     /// The files given with `--expectations` and `--skip-list`.
@@ -49,31 +50,33 @@ pub struct Tree {
     pub(super) warnings: Vec<String>,
     pub(super) test_files: OnceLock<TestFiles>,
     pub(super) cache: Cache,
-    /// The instances of the run's shard, where tests are dealt in turn.
+    /// The instances in the run's shard, for round-robin sharding.
     pub(super) shard_members: OnceLock<HashSet<CaseId>>,
     pub(super) skipped: Skipped,
 }
 
-/// What a run lacks of the tests that it was asked for.
+/// The requested tests that a run cannot include.
 #[derive(Clone, Debug, Default)]
 pub struct Gaps {
-    /// The programs that are not built, of suites that were selected only through groups. Their tests are left out.
+    /// The programs that are not built, for suites that were selected only through groups. Their
+    /// tests are skipped.
     pub missing: Vec<Missing>,
-    /// The suites that groups name but that no kind recognizes. They are left out.
+    /// The suites that are listed in groups but that no kind recognizes. They are skipped.
     pub unsupported: Vec<String>,
-    /// Why selected suites are refused, each with its name. Their tests are left out.
+    /// Why selected suites were rejected, each with the suite's name. Their tests do not run.
     pub refused: Vec<String>,
-    /// The number of things that were not understood in a tree newer than the known versions. Each is also a warning.
+    /// The number of things that were not understood in a tree newer than the known versions. Each
+    /// is also a warning.
     pub not_understood: usize,
 }
 
 impl Tree {
-    /// Returns what the run lacks of the tests that it was asked for.
+    /// Returns the requested tests that the run cannot include.
     pub fn gaps(&self) -> &Gaps {
         &self.gaps
     }
 
-    /// Returns warnings that stop no test from running. They include the walk's warnings once the tests were listed.
+    /// Returns the non-fatal warnings, including those from test discovery once it has run.
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = self.warnings.clone();
         if let Some(found) = self.test_files.get() {
@@ -91,49 +94,55 @@ impl Tree {
                 .any(|suite| suite.info.options.contains(key))
     }
 
-    /// True if all tests get the caller's LANG, false if V8's runner would set it for any of them.
+    /// Whether all tests inherit the caller's LANG, because V8's runner would set it for none of
+    /// them.
     pub fn keeps_lang(&self) -> bool {
         self.suites.iter().all(|suite| suite.info.keeps_lang)
     }
 
-    /// Returns the environment variables at which the tree's own runner turns quiet by itself.
+    /// Returns the environment variables that put the upstream runner in quiet mode.
     pub fn quiet_variables(&self) -> &[String] {
         &self.run.quiet_variables
     }
 
-    /// Finds the tests, unless that was done before.
+    /// Discovers the tests, if not done already.
     ///
     /// # Errors
-    /// A directory that cannot be read: the run would be smaller than requested.
+    /// Fails if a directory cannot be read, since the run would then be smaller than requested.
     pub fn find_tests(&self) -> Result<(), &ReadError> {
         self.test_files().unreadable.as_ref().map_or(Ok(()), Err)
     }
 
     /// Returns all selected tests including skipped ones, in the order they start.
     pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
-        // Warm tests are so short that parsing their frontmatter again on each thread would be a large part of the run.
+        // Prefetch for warm runs too: their tests are so short that parsing the frontmatter again
+        // on each thread would be a large part of the run.
         if self.run.options.lists || self.run.options.warm.is_some() {
             self.read_ahead();
         }
         self.tests().flat_map(Test::listed).map(Instance::listed)
     }
 
-    /// Makes a listing of all tests faster. What their sources say now is taken for granted afterwards, so no test should
-    /// run then.
+    /// Prefetches test sources to speed up a listing of all tests. The sources are assumed not to
+    /// change afterwards, so no test should run after this.
     pub fn read_ahead(&self) {
-        for suite in self.suites.iter().filter(|suite| suite.info.sources_choose) {
+        for suite in self
+            .suites
+            .iter()
+            .filter(|suite| suite.info.instances_depend_on_source)
+        {
             let own = self.tests().filter(|test| test.suite.name == suite.name);
             let names: Vec<&str> = own.map(|test| test.name).collect();
             suite.kind.read_ahead(&names);
         }
     }
 
-    /// Returns a test's names without making its case, or `None` if there is no such test.
+    /// Returns a test's names without building its case, or `None` if there is no such test.
     pub fn name_of(&self, id: CaseId) -> Option<TestName> {
         self.instance(id).map(Instance::name)
     }
 
-    /// Returns an instance of each test that was requested by name and of which all instances are skipped.
+    /// Returns one instance of each test that was requested by name but is skipped entirely.
     pub(super) fn skipped_by_name(&self) -> Vec<Instance<'_>> {
         let mut named = HashSet::new();
         for selector in &self.selectors {
@@ -156,8 +165,9 @@ impl Tree {
         skipped
     }
 
-    /// Returns the error for a run without tests: [`OpenError::NothingLeft`] if `--exclude` or `--filter` left none,
-    /// `None` if there are no such options, or nothing was selected in the first place.
+    /// Returns the error for a run without tests: [`OpenError::NothingLeft`] if `--exclude` or
+    /// `--filter` removed them all, or `None` if neither was given or nothing was selected in the
+    /// first place.
     pub(super) fn nothing_left(&self) -> Option<OpenError> {
         let Self { narrowing, run, .. } = self;
         let found = self.test_files();
@@ -178,7 +188,7 @@ impl Tree {
         Some(narrowing.nothing_left(&run.options, all_excluded, &suites, &variants))
     }
 
-    /// Returns the table of the selected tests, and finds them at first use.
+    /// Returns the table of selected tests, discovering them on first use.
     pub(super) fn test_files(&self) -> &TestFiles {
         self.test_files.get_or_init(|| {
             let order = if self.run.options.no_sorting {
@@ -186,7 +196,7 @@ impl Tree {
             } else if self.run.rules.heavy_first {
                 StartOrder::HeavyThenSlow
             } else {
-                StartOrder::First(self.slow_words())
+                StartOrder::First(self.slow_outcomes())
             };
             TestFiles::find(&self.suites, self.selectors.len(), &self.narrowing, order)
         })
@@ -214,7 +224,7 @@ impl Tree {
     /// Returns the instance with this id.
     pub(super) fn instance(&self, id: CaseId) -> Option<Instance<'_>> {
         let (index, key) = InstanceKey::from_id(id)?;
-        // An id of another run may name a variant that this run does not have.
+        // An id from another run may refer to a variant that this run does not have.
         if key
             .variant
             .is_some_and(|variant| variant >= self.variants.len())
@@ -229,17 +239,17 @@ impl Tree {
         self.suites.iter().find(|suite| suite.name == name)
     }
 
-    /// Returns why a test with these outcomes is left out (V8's `StatusFileFilterProc`), if it is.
+    /// Returns why a test with these outcomes is skipped (V8's `StatusFileFilterProc`), if it is.
     pub(super) fn skip_reason(&self, outcomes: Outcomes) -> Option<SkipReason> {
         let options = &self.run.options;
-        if outcomes.has(self.skip_words()) && !options.select.run_skipped {
+        if outcomes.has(self.skip_outcomes()) && !options.select.run_skipped {
             Some(SkipReason::Rule)
-        } else if options.select.slow().leaves_out(self.is_slow(outcomes)) {
+        } else if options.select.slow().excludes(self.is_slow(outcomes)) {
             Some(SkipReason::Slow)
         } else if options
             .select
             .pass_fail()
-            .leaves_out(outcomes.is_pass_or_fail())
+            .excludes(outcomes.is_pass_or_fail())
         {
             Some(SkipReason::PassFail)
         } else if options.node.on_flaky() == FlakyTests::Skip
@@ -252,7 +262,7 @@ impl Tree {
     }
 
     /// Returns the outcomes that skip a test.
-    pub(super) fn skip_words(&self) -> Outcomes {
+    pub(super) fn skip_outcomes(&self) -> Outcomes {
         if self.run.rules.skips_slow {
             Outcomes::SKIP | Outcomes::SLOW
         } else {
@@ -261,7 +271,7 @@ impl Tree {
     }
 
     /// Returns the outcomes that mark a test as slow.
-    fn slow_words(&self) -> Outcomes {
+    fn slow_outcomes(&self) -> Outcomes {
         if self.run.rules.heavy_is_slow {
             Outcomes::SLOW | Outcomes::HEAVY
         } else {
@@ -269,9 +279,9 @@ impl Tree {
         }
     }
 
-    /// True if a test with these outcomes is slow.
+    /// Whether a test with these outcomes is slow.
     pub(super) fn is_slow(&self, outcomes: Outcomes) -> bool {
-        outcomes.has(self.slow_words())
+        outcomes.has(self.slow_outcomes())
     }
 
     /// Reads a test's source.
@@ -323,25 +333,26 @@ pub struct Suite {
     pub name: String,
     /// The expectations for the suite's tests.
     pub status: Expectations,
-    /// The filter that takes the selected tests.
+    /// The filter that matches the selected tests.
     pub filter: NameFilter,
-    /// What holds for all of its tests.
+    /// The properties shared by all of the suite's tests.
     pub info: SuiteInfo,
     /// The suite as its kind implements it.
     pub kind: Box<dyn SuiteKind>,
-    /// Why the results of all its tests are doubtful: a table of the suite or of the tree was not understood.
+    /// Why all of the suite's results may be unreliable: a table in the suite or the tree was not
+    /// understood.
     pub doubt: Option<String>,
-    /// What the tree's own runner has said about its tests, if it was asked.
-    pub(super) answer: Option<Answer>,
+    /// The upstream runner's listing of the suite, if it was queried.
+    pub(super) upstream_suite: Option<UpstreamSuite>,
 }
 
 impl Suite {
-    /// Returns the file of a test; an empty one in a suite whose names tell the files.
+    /// Returns a test's file, or an empty default if the suite's test names determine their files.
     pub fn file(&self, key: TestKey) -> TestFile<'_> {
         self.kind.file(key).unwrap_or_default()
     }
 
-    /// Returns a test of the suite as its expectations know it.
+    /// Returns a test in the form that expectations are matched against.
     pub fn subject<'a>(&'a self, name: &'a str, key: TestKey) -> Subject<'a> {
         Subject {
             name,
@@ -349,19 +360,27 @@ impl Suite {
         }
     }
 
-    /// Returns the instances that the tree's own runner has named for a test; `None` if it was not asked.
-    pub(super) fn answered(&self, name: &str, key: TestKey) -> Option<&[Answered]> {
+    /// Returns the instances that the upstream runner listed for a test, or `None` if it was not
+    /// queried.
+    pub(super) fn upstream_instances(
+        &self,
+        name: &str,
+        key: TestKey,
+    ) -> Option<&[UpstreamInstance]> {
         Some(
-            self.answer
+            self.upstream_suite
                 .as_ref()?
                 .of(name, self.file(key).detail.is_some()),
         )
     }
 
-    /// Returns the outcomes that hold for a test in every variant and mode.
+    /// Returns the outcomes that apply to a test in every variant and mode.
     pub fn outcomes(&self, name: &str, key: TestKey) -> Outcomes {
         let mut own = self.status.own.outcomes(name);
-        if self.answered(name, key).is_some_and(|it| !it.is_empty()) {
+        if self
+            .upstream_instances(name, key)
+            .is_some_and(|it| !it.is_empty())
+        {
             own.remove(Outcomes::SKIP);
         }
         self.status.outcomes_over(self.subject(name, key), own)
@@ -369,15 +388,20 @@ impl Suite {
 
     /// Returns a test's source.
     pub fn source(&self, test: TestRef<'_>) -> Source {
-        let answered = self.answered(test.name, test.key).unwrap_or_default();
-        match answered.first().and_then(|it| it.own.file.clone()) {
+        let upstream_instances = self
+            .upstream_instances(test.name, test.key)
+            .unwrap_or_default();
+        match upstream_instances
+            .first()
+            .and_then(|listed| listed.upstream.file.clone())
+        {
             Some(file) => Source::File(file),
-            None if test.key == TestKey::FOREIGN => Source::Text(String::new()),
+            None if test.key == TestKey::UPSTREAM_ONLY => Source::Text(String::new()),
             None => self.kind.source(test),
         }
     }
 
-    /// As [`SuiteKind::tests`], followed by the tests that only the tree's own runner has found.
+    /// Like [`SuiteKind::tests`], followed by the tests that only the upstream runner found.
     pub fn walk(
         &self,
         enter: &dyn Fn(&str) -> bool,
@@ -385,21 +409,28 @@ impl Suite {
         warnings: &mut Vec<String>,
     ) -> Result<(), ReadError> {
         self.kind.tests(enter, visit, warnings)?;
-        for name in self.answer.iter().flat_map(Answer::foreign) {
-            visit(name, TestKey::FOREIGN);
+        for name in self
+            .upstream_suite
+            .iter()
+            .flat_map(UpstreamSuite::upstream_only)
+        {
+            visit(name, TestKey::UPSTREAM_ONLY);
         }
         Ok(())
     }
 
-    /// Calls `visit` for the suite's tests, selected or not, in the directories that `enter` accepts and that can be read.
+    /// Calls `visit` for the suite's tests, selected or not, in the directories that `enter`
+    /// accepts and that can be read.
     pub fn visit(&self, enter: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, TestKey)) {
-        // If the directory has selected tests, the user gets this error when they are looked for.
+        // The error is only logged here. If the directory contains selected tests, test discovery
+        // reports it.
         if let Err(error) = self.walk(enter, visit, &mut Vec::new()) {
             log::debug!("not all tests of {} are known: {error}", self.name);
         }
     }
 
-    /// Returns whether the suite has a test of this name, selected or not. Looks only into the directories above it.
+    /// Returns whether the suite has a test with this name, selected or not. Only walks the
+    /// directories on the path to it.
     pub fn has_test(&self, name: &str) -> bool {
         let mut found = false;
         let enter = |dir: &str| name.starts_with(dir);
@@ -407,7 +438,8 @@ impl Suite {
         found
     }
 
-    /// Returns the names of all tests of the suite, whether selected or not, as far as its directories can be read.
+    /// Returns the names of all tests of the suite, whether selected or not, as far as its
+    /// directories can be read.
     pub fn all_names(&self) -> Vec<String> {
         let mut names = Vec::new();
         self.visit(&|_| true, &mut |name, _| names.push(name.to_owned()));

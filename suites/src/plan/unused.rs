@@ -9,13 +9,14 @@ use super::tree::{Suite, Tree};
 use crate::expectations::entries::matches_nothing;
 use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
 
-/// A file with fewer entries than this for the selected suites is never taken for one of another format or tree.
+/// The minimum number of entries for the selected suites that a file needs before a warning is
+/// shown that most of them match no test.
 const MIN_ENTRIES: usize = 10;
 
 impl Tree {
-    /// Returns a message with its place for each expectation that has no effect in this run. These are rules and entries
-    /// that match no test on disk, and words that are not outcomes, in the selected suites' status files and the layers
-    /// above them.
+    /// Returns a message with a location for each expectation that has no effect in this run: rules
+    /// and entries that match no test on disk, and keywords that are not outcomes. Covers the
+    /// selected suites' status files and the layers above them.
     pub fn unused_rules(&self) -> Vec<String> {
         let mut unused = Vec::new();
         let mut files: Vec<&Arc<EntryFile>> = self.given.iter().collect();
@@ -37,8 +38,9 @@ impl Tree {
     }
 }
 
-/// Returns the warnings about a file of `--expectations` that are shown without `--warn-unused`: the first thing in it that
-/// was not understood, the first variant that is not among `variants`, and that most of its entries for the selected suites match no test.
+/// Returns the warnings about an `--expectations` file that are shown even without `--warn-unused`:
+/// the first thing in it that was not understood, the first variant that is not in `variants`, and
+/// a warning if most of its entries for the selected suites match no test.
 pub fn file_warnings(
     file: &Arc<EntryFile>,
     suites: &[Suite],
@@ -58,7 +60,8 @@ pub fn file_warnings(
             break;
         }
     }
-    // These are counted like the unmatched ones, where an entry that holds for several variants is one.
+    // Count entries the same way as the unmatched ones, where an entry for several variants is
+    // counted once.
     let all = file.unused(&elsewhere).len();
     if all < MIN_ENTRIES {
         return warnings;
@@ -67,14 +70,14 @@ pub fn file_warnings(
     if 2 * unmatched > all {
         let path = file.path.display();
         warnings.push(format!(
-            "{path}: {unmatched} of {all} lines match no test; --warn-unused names them"
+            "{path}: {unmatched} of {all} lines match no test; --warn-unused lists them"
         ));
     }
     warnings
 }
 
-/// Returns the line that names the `known` suites of which a list expects something, although they are not among those
-/// of the run. Otherwise the list would look as if all of its tests were watched.
+/// Returns a warning that lists the `known` suites that have expectations in `file` but are not in
+/// this run. Without it, all of the list's tests would appear to be checked.
 pub fn other_suites(file: &EntryFile, suites: &[Suite], known: &[String]) -> Option<String> {
     let is_in_run = |name: &str| suites.iter().any(|suite| suite.name == name);
     let mut names = BTreeSet::new();
@@ -92,13 +95,14 @@ pub fn other_suites(file: &EntryFile, suites: &[Suite], known: &[String]) -> Opt
         return None;
     }
     Some(format!(
-        "{} also names tests of suites that are not in this run: {}",
+        "{} also lists tests from suites that are not in this run: {}",
         file.path.display(),
         Vec::from_iter(names).join(" ")
     ))
 }
 
-/// Returns for each entry whether it is about a suite that exists, but is not selected or not listed in full. That suite may well have the test.
+/// Returns, for each entry, whether it refers to a suite that exists but is not selected or not
+/// fully listed. Such a suite may well contain the test.
 fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>) -> Vec<bool> {
     let is_elsewhere = |entry: &Entry| {
         let about = |suite: &str| file.within(suite, entry).is_some();
@@ -110,7 +114,8 @@ fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>)
     file.entries.iter().map(is_elsewhere).collect()
 }
 
-/// Returns a message for each entry that is not marked as `used` yet and matches no test of the suites, selected or not.
+/// Returns a message for each entry that is not marked as `used` yet and matches no test of the
+/// suites, selected or not.
 fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Vec<String> {
     for suite in suites {
         let Some(layer) = suite
@@ -130,7 +135,8 @@ fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Ve
     file.unused(&used)
 }
 
-/// Adds what has no effect in a status file. `names` are those of all tests of its suite, sorted.
+/// Adds the parts of a status file that have no effect. `names` are the sorted names of all tests
+/// in its suite.
 fn add_unused_rules(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
     unused.extend_from_slice(&status.warnings);
     if status.is_resolved {
@@ -150,7 +156,7 @@ fn add_unused_rules(status: &StatusFile, names: &[String], unused: &mut Vec<Stri
                 name.starts_with(text)
             }
         });
-        // A rule that holds for several variants is reported once.
+        // A rule that applies to several variants is reported once.
         if !used && seen.insert((rule.line, &rule.rule)) {
             unused.push(matches_nothing(
                 &status.path,

@@ -1,7 +1,7 @@
 //! Shell patterns with the rules of Python's `fnmatch`.
 
-/// A pattern. `*` matches any text (also `/`), `?` any one character, `[abc]`, `[a-z]` and `[!a]` one character of a
-/// set. A `[` without a closing bracket is literal.
+/// A glob pattern. `*` matches any string (including `/`), `?` any single character, and `[abc]`,
+/// `[a-z]` and `[!a]` one character of a set. A `[` without a closing bracket is literal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Glob {
     parts: Vec<GlobPart>,
@@ -32,7 +32,7 @@ impl GlobPart {
 }
 
 impl Glob {
-    /// Parses a pattern. Every text is a valid pattern.
+    /// Parses a pattern. Every string is a valid pattern.
     pub fn new(pattern: &str) -> Self {
         let chars: Vec<char> = pattern.chars().collect();
         let mut parts = Vec::with_capacity(chars.len());
@@ -57,14 +57,15 @@ impl Glob {
         Self { parts }
     }
 
-    /// True if the whole of `text` matches.
+    /// Returns whether the whole of `text` matches.
     pub fn matches(&self, text: &str) -> bool {
         self.matches_chars(text.chars())
     }
 
-    /// True if all of these characters together match.
+    /// Returns whether the whole character sequence matches.
     pub fn matches_chars(&self, mut rest: impl Iterator<Item = char> + Clone) -> bool {
-        // At a mismatch, only the last `*` needs to take one more character; earlier ones never need to change.
+        // On a mismatch, backtrack only to the last `*` and let it consume one more character.
+        // Earlier ones never need to change.
         let mut part = 0;
         let mut retry = None;
         loop {
@@ -94,7 +95,7 @@ impl Glob {
         }
     }
 
-    /// Returns the text that every match begins with.
+    /// Returns the prefix that every match starts with.
     pub fn literal_prefix(&self) -> String {
         self.parts
             .iter()

@@ -1,9 +1,8 @@
-//! Parsers for text: the part of [`python`] that is data, [globs](glob) and [shell words](shlex) by
-//! the rules of Python's library, Node's [patterns for paths](path_pattern),
-//! test262's [`frontmatter`], and the language of
-//! [`--filter`](filter).
+//! Parsers for the small languages found in test suites and options: the data subset of [`python`],
+//! [globs](glob) and [shell arguments](shlex) as in Python's standard library, Node's [path
+//! patterns](path_pattern), test262's [`frontmatter`], and [`--filter`](filter) expressions.
 //!
-//! Every text is either parsed or rejected with its position, and no recursion is deeper than a
+//! Every input is either parsed or rejected with a position, and all recursion is bounded by a
 //! fixed limit.
 
 pub mod filter;

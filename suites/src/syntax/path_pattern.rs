@@ -1,17 +1,19 @@
-//! The patterns of status files and of the command line (Node 18 `tools/test.py`: `Pattern`, `SplitPath`).
+//! The test patterns in Node's status files and on its command line (Node 18 `tools/test.py`:
+//! `Pattern`, `SplitPath`).
 
 use flotilla_judge::{PythonPattern, PythonPatternError};
 
-/// A pattern for one component of a test's path: a regular expression of Python in which `*` stands for `.*`.
+/// A pattern for one component of a test's path: a Python regular expression in which `*` means
+/// `.*`.
 #[derive(Debug)]
 pub struct ComponentPattern {
     /// The pattern as written.
     text: String,
-    /// The text that every match begins with.
+    /// The literal prefix of every match.
     start: String,
-    /// `None` if the pattern is that text alone, as most are.
+    /// `None` if the pattern is just a literal, as most are.
     regex: Option<PythonPattern>,
-    /// Whether it is `*`.
+    /// Whether the pattern is `*`.
     is_any: bool,
 }
 
@@ -27,7 +29,8 @@ impl ComponentPattern {
             });
         };
         let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))?;
-        // After other characters, what came before may be optional.
+        // Other special characters, such as `?` and `|`, can make the preceding text optional, in
+        // which case there is no literal prefix.
         let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
         Ok(Self {
             text: text.into(),
@@ -41,7 +44,8 @@ impl ComponentPattern {
         })
     }
 
-    /// Whether it matches a component. A match that takes too long to find does not count.
+    /// Whether the pattern matches a component. A search that takes too long is treated as a
+    /// mismatch.
     pub fn matches(&self, component: &str) -> bool {
         match &self.regex {
             None => component == self.start,
@@ -60,15 +64,15 @@ impl PartialEq for ComponentPattern {
 
 impl Eq for ComponentPattern {}
 
-/// Patterns for the first components of a path: the suite, then directories and the name.
+/// Patterns for the leading components of a path: the suite, then directories and the name.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PathPattern(Vec<ComponentPattern>);
 
 impl PathPattern {
-    /// Splits a text at its slashes.
+    /// Parses a slash-separated pattern.
     ///
     /// # Errors
-    /// What Python would object to in one of the components.
+    /// A component is not a valid Python regular expression.
     pub fn new(text: &str) -> Result<Self, PythonPatternError> {
         let components = text
             .split('/')
@@ -80,12 +84,13 @@ impl PathPattern {
             .map(Self)
     }
 
-    /// Whether it can match tests of this suite.
+    /// Whether the pattern can match tests of this suite.
     pub fn matches_suite(&self, suite: &str) -> bool {
         self.0.first().is_none_or(|first| first.matches(suite))
     }
 
-    /// Whether it matches a name within a suite that it matches. A shorter pattern matches everything below it.
+    /// Whether the pattern matches a name within a suite, assuming that the suite matches. A
+    /// shorter pattern matches everything below it.
     pub fn matches_name(&self, name: &str) -> bool {
         let mut components = name.split('/');
         self.0
@@ -94,18 +99,18 @@ impl PathPattern {
             .all(|pattern| components.next().is_some_and(|it| pattern.matches(it)))
     }
 
-    /// Whether it matches every name.
-    pub fn takes_whole_suites(&self) -> bool {
+    /// Whether the pattern matches every name in a matching suite.
+    pub fn matches_whole_suites(&self) -> bool {
         self.0.len() < 2 || self.0.len() == 2 && self.0[1].is_any
     }
 
     /// Returns the pattern for the first component of a name, as written.
-    pub fn first_of_name(&self) -> &str {
+    pub fn first_name_component(&self) -> &str {
         self.0.get(1).map_or("*", |pattern| &pattern.text)
     }
 
-    /// Returns a text that every matching name begins with.
-    pub fn start_of_name(&self) -> &str {
+    /// Returns a prefix of every matching name.
+    pub fn name_prefix(&self) -> &str {
         self.0.get(1).map_or("", |pattern| &pattern.start)
     }
 }
@@ -118,7 +123,7 @@ mod tests {
         let pattern = PathPattern::new(pattern).unwrap();
         let (suite, name) = path.split_once('/').unwrap();
         pattern.matches_suite(suite)
-            && name.starts_with(pattern.start_of_name())
+            && name.starts_with(pattern.name_prefix())
             && pattern.matches_name(name)
     }
 

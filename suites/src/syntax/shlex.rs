@@ -1,8 +1,8 @@
-//! Splitting text into words as a POSIX shell does: Python's `shlex.split`.
+//! Splits a string into arguments with POSIX shell quoting, like Python's `shlex.split`.
 
 use flotilla_messages::System;
 
-/// The reason why a text cannot be split.
+/// Why a string cannot be split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SplitError {
     /// A quotation mark is not closed.
@@ -13,27 +13,29 @@ pub enum SplitError {
     OpenEscape,
 }
 
-/// Splits a text like Python's `shlex.split(text)`: at spaces, tabs and line ends, with quotes and backslashes as in a
-/// POSIX shell. Nothing is expanded, and `#` does not start a comment.
+/// Splits a string like Python's `shlex.split(text)`: at spaces, tabs and line breaks, with quotes
+/// and backslashes as in a POSIX shell. Nothing is expanded, and `#` does not start a comment.
 ///
-/// The crate `shlex` (2.0) splits as a shell does, which differs from V8's runner on the same text: it fails the marked
-/// rows of the table in the tests below. Altering its input so that it passes them would mean splitting the text first.
+/// The `shlex` crate (2.0) is not used because it follows real shells, which differ from V8's
+/// runner on some input (the marked rows of the table in the tests below). Preprocessing the input
+/// to hide these differences would itself require splitting it.
 ///
 /// # Errors
-/// A quotation mark is not closed, or a backslash is at the end.
+/// An unclosed quotation mark, or a trailing backslash.
 pub fn split(text: &str) -> Result<Vec<String>, SplitError> {
     split_for(System::Linux, text)
 }
 
-/// Splits the value of an option as [`split`] does, except on Windows. There a backslash is an ordinary character, since
-/// the value may have paths such as `C:\tools\cdb.exe`.
+/// Splits an option value like [`split`], except that on Windows a backslash is an ordinary
+/// character, since the value may contain paths such as `C:\tools\cdb.exe`.
 ///
 /// # Errors
 /// As for [`split`].
 pub fn split_for(system: System, text: &str) -> Result<Vec<String>, SplitError> {
     let has_escapes = system != System::Windows;
     let mut words = Vec::new();
-    // `None` between words: an empty pair of quotes is a word, while no characters at all are not.
+    // `None` between arguments. This distinguishes an empty pair of quotes, which is an argument,
+    // from no argument at all.
     let mut word: Option<String> = None;
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
@@ -89,7 +91,8 @@ mod tests {
             ),
             (r#"a\ b "\"\\\n" '\n'"#, vec!["a b", r#""\\n"#, r"\n"]),
             ("'' x\"\"", vec!["", "x"]),
-            // The crate `shlex` gives other results for these: a comment, "a\r", "$x `", "ab", "ab".
+            // The crate `shlex` gives other results for these: a comment, "a\r", "$x `", "ab",
+            // "ab".
             ("a#b #c", vec!["a#b", "#c"]),
             ("a\r\nb", vec!["a", "b"]),
             (r#""\$x \`""#, vec![r"\$x \`"]),

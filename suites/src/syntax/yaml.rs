@@ -1,28 +1,28 @@
-//! Small documents of YAML as trees, in which each value has its line.
+//! Parses small YAML documents into trees whose nodes record their line numbers.
 
 use super::frontmatter::MAX_DEPTH;
 use super::frontmatter::collect::{Collection, Event, emit_yaml_events};
 
-/// A mistake: its line, from 1, and a message.
+/// An error: its 1-based line number and a message.
 pub type YamlError = (usize, String);
 
-/// A value. Null is a collection of either kind without items.
+/// A YAML value. Null behaves as both an empty list and an empty mapping.
 #[derive(Debug, Default)]
 pub struct Node {
-    /// The line on which it begins, from 1.
+    /// The 1-based line on which the value starts.
     pub line: usize,
     text: Option<String>,
     kind: Option<Collection>,
-    /// The items of a list, or the keys and values of a mapping in turn.
+    /// The items of a list, or the alternating keys and values of a mapping.
     children: Vec<Node>,
 }
 
-/// Parses the first document of a text.
+/// Parses the first YAML document in `text`.
 ///
 /// # Errors
-/// Invalid YAML, aliases, and values that nest deeply.
+/// Invalid YAML, aliases, or values that are nested too deeply.
 pub fn parse(text: &str) -> Result<Node, YamlError> {
-    // The collections that have begun and not ended. The first one gets the document.
+    // The stack of open collections. The bottom entry is a placeholder that receives the document.
     let mut open = vec![Node::default()];
     emit_yaml_events(text, &mut |event, line| {
         let mut node = Node {
@@ -57,18 +57,20 @@ impl Node {
     /// Returns the text of a scalar.
     ///
     /// # Errors
-    /// The node is no scalar.
+    /// The node is not a scalar.
     pub fn text(&self) -> Result<&str, YamlError> {
-        self.text.as_deref().ok_or_else(|| self.unlike("a text"))
+        self.text
+            .as_deref()
+            .ok_or_else(|| self.type_error("a string"))
     }
 
     /// Returns the items of a list.
     ///
     /// # Errors
-    /// The node is no list.
+    /// The node is not a list.
     pub fn items(&self) -> Result<&[Self], YamlError> {
         if self.text.is_some() || self.kind == Some(Collection::Mapping) {
-            return Err(self.unlike("a list"));
+            return Err(self.type_error("a list"));
         }
         Ok(&self.children)
     }
@@ -76,10 +78,10 @@ impl Node {
     /// Returns the keys and values of a mapping.
     ///
     /// # Errors
-    /// The node is no mapping.
+    /// The node is not a mapping.
     pub fn pairs(&self) -> Result<impl Iterator<Item = (&Self, &Self)>, YamlError> {
         if self.text.is_some() || self.kind == Some(Collection::Sequence) {
-            return Err(self.unlike("keys with values"));
+            return Err(self.type_error("keys with values"));
         }
         Ok(self
             .children
@@ -87,10 +89,10 @@ impl Node {
             .map(|pair| (&pair[0], &pair[1])))
     }
 
-    /// Returns the value of a key, if a mapping has it.
+    /// Looks up a key in a mapping.
     ///
     /// # Errors
-    /// The node is no mapping.
+    /// The node is not a mapping.
     pub fn get(&self, wanted: &str) -> Result<Option<&Self>, YamlError> {
         let found = self
             .pairs()?
@@ -98,7 +100,7 @@ impl Node {
         Ok(found.map(|(_, value)| value))
     }
 
-    fn unlike(&self, wanted: &str) -> YamlError {
+    fn type_error(&self, wanted: &str) -> YamlError {
         (self.line, format!("expected {wanted}"))
     }
 }

@@ -1,4 +1,4 @@
-//! Test cases of a bare checkout, and their labels for summaries.
+//! Builds the test cases of a plain test262 checkout, and their labels for summaries.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,21 +15,22 @@ use super::host::{Goal, Host};
 use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
-use super::warm::OF_PROCESS;
-use crate::kind::{CaseContext, PreparedTest, SkippedByHost, Strictness, TestError};
+use super::warm::PROCESS_MARKERS;
+use crate::kind::{CaseContext, PreparedTest, SourceSkip, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
 
-/// The directory of the harness, in the root.
+/// The harness directory, relative to the checkout.
 const HARNESS: &str = "harness";
 /// Harness files for every test that is not `raw`. Asynchronous tests also need `BEFORE_ASYNC`.
 const BEFORE_ALL: [&str; 2] = ["assert.js", "sta.js"];
 const BEFORE_ASYNC: &str = "doneprintHandle.js";
 
-/// The keyword, and the specifier of a file that is imported by other means (ShadowRealm).
-const OF_IMPORTS: [&str; 2] = ["import", "_FIXTURE"];
+/// Strings that indicate imports: the keyword, and the specifier of a file imported by other means
+/// (ShadowRealm).
+const IMPORT_MARKERS: [&str; 2] = ["import", "_FIXTURE"];
 
-/// Flags that slow V8's shell down, with their factors for the time limit.
+/// Flags that slow down V8's shell, with their timeout factors.
 const SLOW_FLAGS: [(&str, f64); 4] = [
     ("--stress-opt", 4.0),
     ("--jitless", 2.0),
@@ -37,7 +38,7 @@ const SLOW_FLAGS: [(&str, f64); 4] = [
     ("--noenable-vfp3", 2.0),
 ];
 
-/// The parts of a test's source that its halves are made from.
+/// The information from a test's source that is needed to run it in strict and sloppy mode.
 #[derive(Clone, Debug, Default)]
 pub struct TestSource {
     /// The test's frontmatter.
@@ -46,11 +47,11 @@ pub struct TestSource {
     pub file: String,
     /// The checkout's directory, relative to the root.
     pub checkout: PathBuf,
-    /// True if the test may import anything.
+    /// Whether the test may import anything.
     pub imports: bool,
-    /// True if it needs what belongs to a whole process.
+    /// Whether the test needs a process to itself, and so cannot run warm.
     pub needs_process: bool,
-    /// True if the test expects an error at run time, and has code that gets past a [`ErrorTag`].
+    /// Whether the test expects a runtime error and contains code that can bypass an [`ErrorTag`].
     pub bypasses_tag: bool,
 }
 
@@ -63,35 +64,38 @@ pub enum Test262Error {
     Include(String, #[source] IncludeError),
 }
 
-/// One half of a test: its arguments, the file made for it, and its judge.
-pub struct StrictHalf {
+/// A test in one mode (strict or sloppy): its arguments, the file generated for it, and its judge.
+pub struct ModeInvocation {
     /// The arguments for the shell.
     pub args: Vec<Arg>,
-    /// How the file is put together.
+    /// How to assemble the file.
     pub recipe: Recipe,
-    /// How the half is judged.
+    /// How the output is judged.
     pub judge: Judge,
 }
 
 impl TestSource {
-    /// Creates the test with this name, in a checkout that is the root. `text` is its source.
+    /// Creates a test from its source `text`, assuming that the checkout is the root.
     pub fn new(host: &Host, name: &str, file: String, matter: Frontmatter, text: &[u8]) -> Self {
         let mentions = |word: &str| memchr::memmem::find(text, word.as_bytes()).is_some();
-        let needs_process = OF_PROCESS.into_iter().any(mentions)
+        let needs_process = PROCESS_MARKERS.into_iter().any(mentions)
             || host.flags(&matter).next().is_some()
-            || host.warm.as_ref().is_some_and(|warm| warm.keeps_cold(name));
+            || host
+                .warm
+                .as_ref()
+                .is_some_and(|warm| warm.requires_cold(name));
         let bypasses_tag = matter.runtime_error().is_some() && ErrorTag::is_bypassed_by(text);
         Self {
             matter,
             file,
             checkout: PathBuf::new(),
-            imports: OF_IMPORTS.into_iter().any(mentions),
+            imports: IMPORT_MARKERS.into_iter().any(mentions),
             needs_process,
             bypasses_tag,
         }
     }
 
-    /// Returns which halves the test has (INTERPRETING.md, "Strict Mode").
+    /// Returns the modes in which the test runs (INTERPRETING.md, "Strict Mode").
     pub fn strictness(&self) -> Strictness {
         let has = |flag| self.matter.has_flag(flag);
         if has("module") {
@@ -123,23 +127,25 @@ impl TestSource {
             .collect())
     }
 
-    /// Checks that no include leaves the harness by a symbolic link. If `assert.js` does so too, the tree is made of links,
-    /// as Bazel's runfiles are, and their targets say nothing.
+    /// Checks that no include escapes the harness directory through a symlink. If `assert.js`
+    /// escapes too, the whole tree consists of symlinks, like Bazel's runfiles, and their targets
+    /// are meaningless.
     fn check_links(&self, root: &Path) -> Result<(), IncludeError> {
         let dir = root.join(&self.checkout).join(HARNESS);
-        let leads_out = |name: &str| {
-            // Resolving costs a system call for each directory, and almost no include needs it.
+        let escapes = |name: &str| {
+            // Resolving a path costs a system call per directory, so do it only for the few
+            // includes that are nested or are symlinks.
             let file = dir.join(name);
             (name.contains('/') || file.is_symlink())
                 && matches!((file.real_path(), dir.real_path()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
         };
-        match self.matter.includes.iter().find(|name| leads_out(name)) {
-            Some(name) if !leads_out(BEFORE_ALL[0]) => Err(IncludeError::Link(name.clone())),
+        match self.matter.includes.iter().find(|name| escapes(name)) {
+            Some(name) if !escapes(BEFORE_ALL[0]) => Err(IncludeError::Link(name.clone())),
             _ => Ok(()),
         }
     }
 
-    /// Returns how the test shows how far it has got, if `file` has the pieces of its compiled file.
+    /// Returns the progress marks that the test needs, given the pieces of its compiled file.
     fn marks(&self, host: &Host, goal: &Goal, file: &[Piece]) -> Marks {
         let is_marked = self.matter.needs_end_mark() && has_piece(file, Piece::Mark);
         match (is_marked, goal.has_harness(file)) {
@@ -153,10 +159,10 @@ impl TestSource {
         }
     }
 
-    /// Returns the seal that the test needs on this host, if any.
+    /// Returns the error tag that the test needs on this host, if any.
     ///
     /// # Errors
-    /// The test must not run there, since it could pass with a wrong error.
+    /// The test must not run on this host, because it could pass with the wrong error.
     pub fn error_tag(&self, host: &Host) -> Result<Option<ErrorTag>, UnprovableError> {
         let (Some(kind), Some(goal)) = (self.matter.runtime_error(), host.goal(&self.matter))
         else {
@@ -178,16 +184,17 @@ impl TestSource {
         }
     }
 
-    /// Returns one half on this host, or `None` if the host cannot run such tests.
+    /// Returns how to run the test in one mode on this host, or `None` if the host has no way to
+    /// run this kind of test (a module).
     ///
     /// # Errors
     /// As [`Self::harness`].
-    pub fn half(
+    pub fn invocation(
         &self,
         host: &Host,
         strict: bool,
         root: &ReadRoot,
-    ) -> Result<Option<StrictHalf>, IncludeError> {
+    ) -> Result<Option<ModeInvocation>, IncludeError> {
         let Some(goal) = host.goal(&self.matter) else {
             return Ok(None);
         };
@@ -198,7 +205,7 @@ impl TestSource {
         if !harness.is_empty() {
             self.check_links(root)?;
         }
-        let filling = host.filling(strict, &harness, marks, &self.file);
+        let substitutions = host.substitutions(strict, &harness, marks, &self.file);
         let beside = if self.imports && goal.imports_beside {
             imports(root, &self.file)
         } else {
@@ -211,7 +218,7 @@ impl TestSource {
             Marks::HarnessLoaded | Marks::Tagged(_) => HarnessReport::Apart,
             _ => HarnessReport::Silent,
         };
-        Ok(Some(StrictHalf {
+        Ok(Some(ModeInvocation {
             args: host
                 .flags(&self.matter)
                 .map(Arg::Text)
@@ -219,7 +226,7 @@ impl TestSource {
                 .collect(),
             recipe: Recipe {
                 beside,
-                ..filling.recipe(&file, goal.harness())
+                ..substitutions.recipe(&file, goal.harness())
             },
             judge: Judge::Test262 {
                 negative: negative.cloned(),
@@ -234,47 +241,50 @@ impl TestSource {
         }))
     }
 
-    /// Returns the arguments of a warm engine and the recipe of one half there, or `None` if the test must run cold.
-    pub fn warm_half(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
-        // A worker reports errors in its own way, which need not show a seal.
+    /// Returns the warm engine's arguments and the recipe for running the test in it in one mode,
+    /// or `None` if the test must run cold.
+    pub fn warm_invocation(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
+        // A warm engine reports errors differently and might not print the error tag, so tests that
+        // need a tag run cold.
         if self.error_tag(host) != Ok(None) {
             return None;
         }
         let goal = host.warm.as_ref()?.goal(self, host.module.is_some())?;
         let harness = self.harness().ok()?;
         let pieces = goal.file(false);
-        let filling = host.filling(
+        let substitutions = host.substitutions(
             strict,
             &harness,
             self.marks(host, goal, &pieces),
             &self.file,
         );
-        let recipe = filling.recipe(&pieces, goal.harness());
+        let recipe = substitutions.recipe(&pieces, goal.harness());
         Some((goal.args(&self.file), recipe))
     }
 }
 
-/// A test whose source was read.
+/// A test whose source has been read.
 #[derive(Debug)]
 pub struct Test262Prepared {
-    /// The suite of the test.
+    /// The test's suite.
     pub suite: Arc<Test262Suite>,
-    /// The parts of its source.
+    /// The information from the test's source.
     pub source: TestSource,
-    /// The reason why it does not run, if there is one.
-    pub skipped: Option<SkippedByHost>,
+    /// Why the test is skipped, if it is.
+    pub skipped: Option<SourceSkip>,
 }
 
 impl Test262Prepared {
-    /// Returns the texts that [`Self::new`] looks for in a source.
+    /// Returns the strings that [`Self::new`] searches for in a source.
     pub fn texts(host: &Host) -> Vec<&str> {
         host.mentions()
-            .chain(OF_IMPORTS)
-            .chain(OF_PROCESS)
+            .chain(IMPORT_MARKERS)
+            .chain(PROCESS_MARKERS)
             .collect()
     }
 
-    /// Creates a test. Of `source`, only [these texts](Self::texts) matter, unless the test expects an error at run time.
+    /// Creates a test. Only the occurrences of [these strings](Self::texts) in `source` matter,
+    /// unless the test expects a runtime error.
     pub fn new(
         suite: &Arc<Test262Suite>,
         name: &str,
@@ -287,18 +297,18 @@ impl Test262Prepared {
             checkout: suite.place.clone(),
             ..TestSource::new(host, name, file, matter, source)
         };
-        let by_host = |reason: String, line| SkippedByHost {
+        let by_host = |reason: String, line| SourceSkip {
             reason,
             by_host: true,
             line,
         };
-        let skipped = if let Some(option) = suite.features.refuses(&test.matter) {
-            Some(SkippedByHost {
+        let skipped = if let Some(option) = suite.features.skip_reason(&test.matter) {
+            Some(SourceSkip {
                 reason: option,
                 by_host: false,
                 line: None,
             })
-        } else if let Some((reason, line)) = host.refuses(name, &test.matter, source) {
+        } else if let Some((reason, line)) = host.skip_reason(name, &test.matter, source) {
             Some(by_host(reason.to_owned(), line))
         } else if let Err(unprovable) = test.error_tag(host) {
             Some(by_host(unprovable.to_string(), None))
@@ -312,15 +322,17 @@ impl Test262Prepared {
         }
     }
 
-    /// Returns how a half runs warm, if it may.
+    /// Returns how to run this instance warm, or `None` if it must run cold.
     fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
         let warming = self.suite.run.options.warm.as_ref()?;
         let has_own_flags = !context.status_flags.is_empty() || !context.variant_flags.is_empty();
-        let is_always_cold = self.suite.always_cold.takes(&context.name.name, |_| {});
+        let is_always_cold = self.suite.always_cold.matches(&context.name.name, |_| {});
         if warming.has_ended() || has_own_flags || is_always_cold {
             return None;
         }
-        let (host_args, recipe) = self.source.warm_half(&self.suite.host, context.strict)?;
+        let (host_args, recipe) = self
+            .source
+            .warm_invocation(&self.suite.host, context.strict)?;
         let flags = context.run.build.extra_flags.iter().cloned();
         Some(Box::new(WarmRun {
             args: flags.map(Arg::Text).chain(host_args).collect(),
@@ -336,12 +348,12 @@ impl PreparedTest for Test262Prepared {
         self.source.strictness()
     }
 
-    fn skipped(&self) -> Option<&SkippedByHost> {
+    fn skipped(&self) -> Option<&SourceSkip> {
         self.skipped.as_ref()
     }
 
-    fn withheld(&self) -> Option<Cause> {
-        let SkippedByHost { reason, line, .. } =
+    fn skip_cause(&self) -> Option<Cause> {
+        let SourceSkip { reason, line, .. } =
             self.skipped.as_ref().filter(|skipped| skipped.by_host)?;
         let host = &self.suite.host;
         let cause = Cause::new(format!("{reason} (host {})", host.kind));
@@ -361,13 +373,17 @@ impl PreparedTest for Test262Prepared {
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let run = &self.suite.run;
-        let half = self
+        let invocation = self
             .source
-            .half(&self.suite.host, context.strict, run.root())
+            .invocation(&self.suite.host, context.strict, run.root())
             .map_err(|error| Test262Error::Include(self.source.file.clone(), error))?;
-        let (half_args, recipe, judge) = match half {
-            Some(half) => (half.args, Some(Box::new(half.recipe)), half.judge),
-            // The test is listed, but does not run.
+        let (host_args, recipe, judge) = match invocation {
+            Some(invocation) => (
+                invocation.args,
+                Some(Box::new(invocation.recipe)),
+                invocation.judge,
+            ),
+            // The host cannot run the test. It is listed but skipped, so these are placeholders.
             None => (Vec::new(), None, Judge::ExitCode),
         };
         let args: Vec<Arg> = context
@@ -379,18 +395,18 @@ impl PreparedTest for Test262Prepared {
             .chain(&context.status_flags)
             .cloned()
             .map(Arg::Text)
-            .chain(half_args)
+            .chain(host_args)
             .collect();
-        let mut patience = context.slow_factor();
+        let mut timeout_factor = context.slow_factor();
         if run.options.timeout.is_none() {
-            patience *= TIMEOUT / run.rules.timeout;
+            timeout_factor *= TIMEOUT / run.rules.timeout;
         }
         for (flag, factor) in SLOW_FLAGS {
             if args
                 .iter()
                 .any(|arg| matches!(arg, Arg::Text(text) if text == flag))
             {
-                patience *= factor;
+                timeout_factor *= factor;
             }
         }
         let expectation = context.expectation(None);
@@ -403,7 +419,7 @@ impl PreparedTest for Test262Prepared {
             ..context.into_case(
                 self.suite.program.clone(),
                 args,
-                patience,
+                timeout_factor,
                 judge,
                 expectation,
             )
@@ -464,9 +480,9 @@ mod tests {
         }
     }
 
-    fn half(source: &TestSource, host: &Host, strict: bool) -> StrictHalf {
+    fn invocation(source: &TestSource, host: &Host, strict: bool) -> ModeInvocation {
         source
-            .half(host, strict, &Path::new("/").into())
+            .invocation(host, strict, &Path::new("/").into())
             .unwrap()
             .unwrap()
     }
@@ -493,9 +509,9 @@ mod tests {
     #[test]
     fn raw_tests_stay_as_they_are() {
         let host = Host::named("d8").unwrap();
-        let raw = half(&source(&["raw"]), &host, false);
+        let raw = invocation(&source(&["raw"]), &host, false);
         assert_eq!(raw.recipe.parts, [Part::File("test/a.js".into())]);
-        let strict = half(&source(&[]), &host, true);
+        let strict = invocation(&source(&[]), &host, true);
         assert!(
             matches!(&strict.recipe.parts[0], Part::Text(text) if text.starts_with("\"use strict\";\n"))
         );
@@ -519,22 +535,23 @@ mod tests {
         assert!(with("a/../../x.js").is_err() && with("/etc/x.js").is_err());
     }
 
-    /// Returns the texts of a negative test's files, and whether its judge waits for the harness's report.
+    /// Returns the contents of a negative test's files, and whether its judge waits for the
+    /// harness's report.
     fn negative(kind: &str, phase: Phase, flags: &[&str]) -> (String, bool) {
         let mut source = source(flags);
         source.matter.negative = Some(Negative {
             phase,
             kind: "SyntaxError".into(),
         });
-        let half = half(&source, &Host::named(kind).unwrap(), false);
-        let texts = half.recipe.all_parts().filter_map(|part| match part {
+        let invocation = invocation(&source, &Host::named(kind).unwrap(), false);
+        let texts = invocation.recipe.all_parts().filter_map(|part| match part {
             Part::Text(text) => Some(text.as_str()),
             _ => None,
         });
         (
             texts.collect(),
             !matches!(
-                half.judge,
+                invocation.judge,
                 Judge::Test262 {
                     harness: HarnessReport::Silent,
                     ..
@@ -543,7 +560,8 @@ mod tests {
         )
     }
 
-    /// An engine that does not load the harness must not pass negative tests with the harness's error.
+    /// An engine that does not load the harness must not pass negative tests with the harness's
+    /// error.
     #[test]
     fn the_harness_of_a_negative_test_reports_wherever_it_can() {
         for kind in ["boa", "builtin", "d8", "hermes", "jsc", "node", "qjs", "sm"] {

@@ -1,40 +1,43 @@
 //! Small tests of a host, one for each part of test262's host interface (INTERPRETING.md).
 
-/// A test of a host.
+/// A small test that checks one aspect of a host.
 #[derive(Clone, Copy, Debug)]
 pub struct HostCheck {
-    /// What works if it ends as it should.
+    /// What the check verifies.
     pub title: &'static str,
     /// The test's frontmatter.
     pub matter: &'static str,
-    /// The test's code, in ES5 unless it is about something newer.
+    /// The test's code, in ES5 unless it checks a newer feature.
     pub code: &'static str,
-    /// True if a host is wrong to let it pass.
+    /// Whether a correct host must fail this test.
     pub must_fail: bool,
 }
 
 /// The result of one check of `runner host check`.
 #[derive(Debug)]
 pub struct CheckResult {
-    /// What works if the check passes.
+    /// What the check verifies.
     pub title: &'static str,
-    /// Why it has failed, if it has. A further line may say how to fix that.
+    /// Why the check failed, if it did. An additional line may suggest a fix.
     pub problem: Option<String>,
     /// Whether no verdict can be trusted if the check fails.
     pub is_essential: bool,
 }
 
 impl HostCheck {
-    /// Whether the check shows that a host's `error-type` is right.
-    pub fn is_of_error_type(&self) -> bool {
-        OF_ERROR_TYPE.iter().any(|check| check.title == self.title)
+    /// Whether the check verifies a host's `error-type`.
+    pub fn verifies_error_type(&self) -> bool {
+        ERROR_TYPE_CHECKS
+            .iter()
+            .any(|check| check.title == self.title)
     }
 
     /// Whether no verdict can be trusted if the check fails.
     pub fn is_essential(&self) -> bool {
-        // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
+        // The check for the parse phase is not essential: if a test that must not parse does parse,
+        // it throws a different error and fails anyway.
         (self.must_fail && self.matter != PARSE)
-            || self.is_of_error_type()
+            || self.verifies_error_type()
             || [SCRIPT.title, SCRIPT_END.title].contains(&self.title)
             || WARM.iter().any(|(check, _)| check.title == self.title)
     }
@@ -58,7 +61,7 @@ const fn fails(title: &'static str, matter: &'static str, code: &'static str) ->
     }
 }
 
-/// The files that the checks have instead of a checkout.
+/// The files that stand in for a checkout during the checks.
 pub const FILES: [(&str, &str); 4] = [
     (
         "harness/assert.js",
@@ -81,15 +84,15 @@ const MODULE: &str = "flags: [module]";
 
 pub const SCRIPT: HostCheck = passes("scripts, and print()", "flags: [async]", "$DONE();");
 pub const SCRIPT_END: HostCheck = passes(
-    "a script proves that it has reached its end",
+    "a script proves that it ran to completion",
     "",
     "assert(true);",
 );
 pub const FAILURE: HostCheck = fails("a failed assertion fails its test", "", "assert(false);");
-// Some shells print the line of an error. The comments mislead a pattern that takes the name from there.
-// An error without a message has no colon after its name.
-pub const OWN_ERROR: HostCheck = passes(
-    "a Test262Error is named",
+// Some shells print the offending source line. The comments in these checks trip up a pattern that
+// would take the error name from that line. An error without a message has no colon after its name.
+pub const HARNESS_ERROR: HostCheck = passes(
+    "the output names an uncaught Test262Error",
     "negative: {phase: runtime, type: Test262Error}",
     "throw new Test262Error(); // no RangeError: here",
 );
@@ -99,23 +102,24 @@ pub const ENGINE_ERROR: HostCheck = passes(
     "null.property; // no RangeError: here",
 );
 pub const SYNTAX_ERROR: HostCheck = passes(
-    "a syntax error is named",
+    "the output names a syntax error",
     PARSE,
     "var = ; // no RangeError: here",
 );
-const THROWN_TEXT: HostCheck = fails(
-    "the output tells a TypeError from a text that reads like one",
+const THROWN_STRING: HostCheck = fails(
+    "a thrown string is not mistaken for a TypeError",
     ENGINE_ERROR.matter,
     "throw 'TypeError: no error';",
 );
 const RENAMED_ERROR: HostCheck = fails(
-    "the output tells a TypeError from another error of that name",
+    "a renamed error is not mistaken for a TypeError",
     ENGINE_ERROR.matter,
     "var error = new RangeError('other');\nerror.name = 'TypeError';\nthrow error;",
 );
-/// The checks which show that a host's `error-type` is right.
-pub const OF_ERROR_TYPE: [HostCheck; 4] = [OWN_ERROR, ENGINE_ERROR, THROWN_TEXT, RENAMED_ERROR];
-/// What is shown instead of [`OF_ERROR_TYPE`] for a host without `error-type`.
+/// The checks that verify a host's `error-type`.
+pub const ERROR_TYPE_CHECKS: [HostCheck; 4] =
+    [HARNESS_ERROR, ENGINE_ERROR, THROWN_STRING, RENAMED_ERROR];
+/// Reported instead of [`ERROR_TYPE_CHECKS`] for a host without `error-type`.
 pub const NO_ERROR_TYPE: HostCheck = passes("tests that expect an error at run time", "", "");
 pub const REJECTION: HostCheck = passes(
     "a test passes despite an unhandled promise rejection",
@@ -134,7 +138,7 @@ pub const MODULE_FAILURE: HostCheck = fails(
 );
 
 pub const MODULE_END: HostCheck = passes(
-    "a module proves that it has reached its end",
+    "a module proves that it ran to completion",
     MODULE,
     "assert(true);",
 );
@@ -145,15 +149,15 @@ pub const ALL: &[HostCheck] = &[
     SCRIPT_END,
     FAILURE,
     fails("a syntax error fails its test", "", "var = ;"),
-    OWN_ERROR,
+    HARNESS_ERROR,
     ENGINE_ERROR,
     SYNTAX_ERROR,
     fails(
-        "the output tells a thrown SyntaxError from one of the parser",
+        "a thrown SyntaxError is not mistaken for a parse error",
         PARSE,
         "throw new SyntaxError('late');",
     ),
-    THROWN_TEXT,
+    THROWN_STRING,
     RENAMED_ERROR,
     passes(
         "tests are global scripts",
@@ -175,7 +179,7 @@ pub const ALL: &[HostCheck] = &[
     MODULE_FAILURE,
     MODULE_END,
     passes(
-        "an error in linking modules is named",
+        "the output names a module link error",
         "flags: [module]\nnegative: {phase: resolution, type: SyntaxError}",
         "import { none } from './one_FIXTURE.js';",
     ),
@@ -224,30 +228,39 @@ pub const ALL: &[HostCheck] = &[
     passes("Intl", "", "assert(typeof Intl === 'object');"),
 ];
 
-/// The checks of a warm engine. Each has tests that run in one process, and must end there as they do alone.
+/// The checks of a warm engine. Each runs several tests in one process, where they must have the
+/// same outcomes as in separate processes.
 pub const WARM: [(HostCheck, &[HostCheck]); 3] = [
     (
         passes(
-            "--warm: the engine answers each test, and ends with its input",
+            "--warm: the engine reports each test and exits at end of input",
             "",
             "",
         ),
         &[SCRIPT_END, FAILURE, SCRIPT_END],
     ),
-    (passes("--warm: tests end as they do alone", "", ""), ALL),
+    (
+        passes(
+            "--warm: tests have the same outcomes as when run cold",
+            "",
+            "",
+        ),
+        ALL,
+    ),
     (
         passes("--warm: no state passes from one test to the next", "", ""),
-        &TRACES,
+        &ISOLATION_CHECKS,
     ),
 ];
 
-/// The number of checks that share a warm engine. Some shells can make only a few realms.
+/// The number of checks that share a warm engine. Some shells can create only a few realms.
 pub const WARM_GROUP: usize = 4;
 
-/// Tests that leave traces, each followed by those that would meet them, within one [group](WARM_GROUP).
-const TRACES: [HostCheck; 10] = [
+/// Tests that leave state behind, each followed within the same [group](WARM_GROUP) by tests that
+/// would observe it.
+const ISOLATION_CHECKS: [HostCheck; 10] = [
     passes(
-        "a test changes all that it can reach",
+        "a test modifies everything that it can reach",
         "",
         "var trace = Object.prototype.inherited = Math.trace = print.trace = $262.trace = 1;",
     ),
@@ -284,7 +297,7 @@ const TRACES: [HostCheck; 10] = [
         "import { state } from './one_FIXTURE.js';\nstate.trace = 1;",
     ),
     passes(
-        "modules are loaded anew",
+        "modules are reloaded",
         MODULE,
         "import { state } from './one_FIXTURE.js';\nassert(state.trace === undefined);",
     ),

@@ -1,4 +1,4 @@
-//! Which tests are selected: by path and by feature.
+//! Test selection, by path and by feature.
 
 use std::path::Path;
 
@@ -13,11 +13,11 @@ use crate::files::{names_in, read_text};
 use crate::kit::error::OpenError;
 use crate::syntax::glob::Glob;
 
-/// The file that lists all features, in the root.
+/// The file that lists all features, relative to the checkout.
 const FEATURES: &str = "features.txt";
-/// Parses a selection from the command line: the path of a test with or without `test/`, `test262/` and `.js`, the path
-/// of a directory for all tests below it, or a pattern. A test's name as reports show it (`test262/...`) means the test
-/// even if a directory has the same name.
+/// Parses a selection from the command line: the path of a test with or without `test/`, `test262/`
+/// and `.js`, the path of a directory for all tests below it, or a pattern. A test's name as shown
+/// in reports (`test262/...`) selects the test even if a directory has the same name.
 ///
 /// `here` is the current directory, if paths may be relative to it.
 pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
@@ -31,7 +31,7 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
     let is_in_tree =
         is_plain && (root.join(path).exists() || root.join("test").join(path).exists());
     let from_here = match here {
-        Some(here) if !is_in_tree => seen_from(here, root, path),
+        Some(here) if !is_in_tree => resolve_from(here, root, path),
         _ => None,
     };
     let path = from_here.as_deref().unwrap_or(path);
@@ -65,9 +65,9 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
     }
 }
 
-/// Returns a path relative to the root, if it leads from `here` to tests or to a directory above them. From outside the
-/// checkout, it may be a pattern.
-fn seen_from(here: &Path, root: &Path, path: &str) -> Option<String> {
+/// Resolves `path` against `here`, and returns it relative to the root if it refers to tests or to
+/// a directory above them. If `here` is outside the checkout, `path` may be a pattern.
+fn resolve_from(here: &Path, root: &Path, path: &str) -> Option<String> {
     let mut seen = normalize(&here.join(path));
     let tests = root.join("test");
     if !seen.starts_with(root) {
@@ -81,8 +81,8 @@ fn seen_from(here: &Path, root: &Path, path: &str) -> Option<String> {
     (seen.exists() || !here.starts_with(root)).then(|| format!("test/{inside}"))
 }
 
-/// Returns whether one of TESTS is a name or a path of test262, whether or not there is such a test.
-pub fn is_about(root: &Path, here: Option<&Path>, text: &str) -> bool {
+/// Returns whether a TESTS argument is a test262 name or path, whether or not such a test exists.
+pub fn is_test262_path(root: &Path, here: Option<&Path>, text: &str) -> bool {
     let first = text
         .strip_prefix("test/")
         .unwrap_or(text)
@@ -91,15 +91,16 @@ pub fn is_about(root: &Path, here: Option<&Path>, text: &str) -> bool {
         .unwrap_or_default();
     first == SUITE
         || !matches!(first, "" | "." | "..") && root.join("test").join(first).is_dir()
-        || here.is_some_and(|here| seen_from(here, root, text).is_some())
+        || here.is_some_and(|here| resolve_from(here, root, text).is_some())
 }
 
-/// True if there is a test with this name. A directory may have the same name, as for `built-ins/Array/length`.
+/// Returns whether there is a test with this name. A directory may have the same name, as for
+/// `built-ins/Array/length`.
 fn is_test(root: &Path, name: &str) -> bool {
     root.join("test").join(format!("{name}.js")).is_file()
 }
 
-/// The features whose tests run (`--features`).
+/// Selects tests by feature (`--features`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FeatureFilter {
     /// If not empty, only tests that list one of these features run.
@@ -109,7 +110,7 @@ pub struct FeatureFilter {
 }
 
 impl FeatureFilter {
-    /// Parses lists such as `+Temporal,-Atomics`. A feature without a sign counts as one with `+`.
+    /// Parses lists such as `+Temporal,-Atomics`. A feature without a sign is treated as `+`.
     ///
     /// # Errors
     /// A feature that `features.txt` does not list, or a `features.txt` that cannot be read.
@@ -145,8 +146,9 @@ impl FeatureFilter {
         Ok(filter)
     }
 
-    /// Returns the option that leaves a test out, as written on the command line. `None` if the test runs.
-    pub fn refuses(&self, matter: &Frontmatter) -> Option<String> {
+    /// Returns the option that excludes a test, as written on the command line, or `None` if the
+    /// test runs.
+    pub fn skip_reason(&self, matter: &Frontmatter) -> Option<String> {
         if let Some(feature) = self
             .without
             .iter()
@@ -167,10 +169,12 @@ pub fn known_features<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator
         .filter(|line| !line.is_empty())
 }
 
-/// The mark in the names of files that tests import. They lie beside the tests.
+/// The substring that marks the name of a fixture: a file that tests import. Fixtures are in the
+/// same directory as their tests.
 const FIXTURE: &str = "_FIXTURE";
 
-/// Returns the files that a test may import: the fixtures in its directory, and itself. Paths are relative to the root.
+/// Returns the files that a test may import: the fixtures in its directory, and itself. Paths are
+/// relative to the root.
 pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
     let Some((dir, _)) = test.rsplit_once('/') else {
         return Vec::new();
@@ -267,27 +271,27 @@ mod tests {
             let lists: Vec<String> = lists.iter().map(|list| (*list).to_owned()).collect();
             FeatureFilter::read(&root.path().into(), &lists)
         };
-        let refuses = |filter: &FeatureFilter, features: &[&str]| {
+        let skip_reason = |filter: &FeatureFilter, features: &[&str]| {
             let features = features
                 .iter()
                 .map(|feature| (*feature).to_owned())
                 .collect();
-            filter.refuses(&Frontmatter {
+            filter.skip_reason(&Frontmatter {
                 features,
                 ..Frontmatter::default()
             })
         };
         let both = filter(&["+Temporal, class", "-Atomics"]).unwrap();
-        assert_eq!(refuses(&both, &["class"]), None);
+        assert_eq!(skip_reason(&both, &["class"]), None);
         assert_eq!(
-            refuses(&both, &["class", "Atomics"]).as_deref(),
+            skip_reason(&both, &["class", "Atomics"]).as_deref(),
             Some("--features=-Atomics")
         );
         assert_eq!(
-            refuses(&both, &[]).as_deref(),
+            skip_reason(&both, &[]).as_deref(),
             Some("--features=+Temporal,+class")
         );
-        assert_eq!(refuses(&filter(&[]).unwrap(), &["x"]), None);
+        assert_eq!(skip_reason(&filter(&[]).unwrap(), &["x"]), None);
         let error = filter(&["Atomic"]).unwrap_err();
         assert_eq!(error.exit_code(), 2);
         assert!(

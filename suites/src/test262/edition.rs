@@ -1,13 +1,14 @@
-//! The edition of ECMAScript that a test of test262 needs, as far as its frontmatter shows it.
+//! Infers the ECMAScript edition that a test262 test requires from its frontmatter.
 //!
-//! test262 does not date its tests. These rules do:
+//! test262 does not record editions, so these rules apply:
 //!
-//! - A feature has the edition of ECMA-262 that introduced it (from the editions themselves and TC39's list of finished
-//!   proposals).
-//! - Without features, `es5id` means ES5. `es6id` and `esid` mean ES2015, because both are section ids of that edition.
-//!   A module is ES2015 as well.
+//! - A feature has the edition of ECMA-262 that introduced it (from the editions themselves and
+//!   TC39's list of finished proposals).
+//! - Without features, `es5id` means ES5. `es6id` and `esid` mean ES2015, because both are section
+//!   ids of that edition. A module is ES2015 as well.
 //!
-//! A test of a small addition without a feature (`Object.values`) counts as older than it is.
+//! A test for a small addition that has no feature name (`Object.values`) is attributed to an
+//! earlier edition than it should be.
 
 use std::fmt;
 
@@ -40,20 +41,20 @@ impl fmt::Display for Edition {
     }
 }
 
-/// The parts of a frontmatter that show a test's age.
+/// The parts of the frontmatter that indicate a test's edition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Hints<'a> {
     /// The test's `features`.
     pub features: &'a [String],
-    /// True if the test has an `es6id` or `esid`, or is a module.
+    /// Whether the test has an `es6id` or `esid`, or is a module.
     pub since_2015: bool,
-    /// True if the test is about ECMA-402: its directory is below `intl402`.
+    /// Whether the test is about ECMA-402: its directory is below `intl402`.
     pub intl: bool,
 }
 
 impl Edition {
-    /// Returns the oldest edition that has everything a test needs. `proposed` are the features that `features.txt`
-    /// lists as proposals, sorted.
+    /// Returns the oldest edition that provides everything a test needs. `proposed` is the sorted
+    /// list of features that `features.txt` lists as proposals.
     pub fn needed_by(hints: Hints<'_>, proposed: &[String]) -> Self {
         let base = if hints.since_2015 {
             Self::Year(2015)
@@ -77,7 +78,7 @@ impl Edition {
         if proposed.binary_search_by_key(&name, String::as_str).is_ok() {
             return Self::Proposal;
         }
-        if name.starts_with("Intl") || OLD.contains(&name) {
+        if name.starts_with("Intl") || WITHOUT_EDITION.contains(&name) {
             return Self::Es5;
         }
         let edition = FEATURES
@@ -87,7 +88,7 @@ impl Edition {
     }
 }
 
-/// Returns the features that a `features.txt` lists before its heading of standard features.
+/// Returns the features that a `features.txt` lists above its heading for standard features.
 pub fn proposed(features: &str) -> Vec<String> {
     let before = features
         .lines()
@@ -96,14 +97,14 @@ pub fn proposed(features: &str) -> Vec<String> {
 }
 
 /// Features that imply no edition: features of the host or of ECMA-402, or ones as old as ES5.
-const OLD: [&str; 4] = [
+const WITHOUT_EDITION: [&str; 4] = [
     "caller",
     "canonical-tz",
     "host-gc-required",
     "intl-normative-optional",
 ];
 
-/// The editions by their years, each with the features that it introduced.
+/// The editions by year, each with the features that it introduced.
 const FEATURES: &[(u16, &[&str])] = &[
     (
         2015,

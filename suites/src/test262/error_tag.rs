@@ -1,8 +1,9 @@
-//! How a negative test of the phase `runtime` proves the type of its error.
+//! Verifies the type of the error thrown by a negative test with phase `runtime`.
 //!
-//! INTERPRETING.md asks for the name of the error's constructor. Most shells print the property `name` instead, and print
-//! `throw "TypeError: no"` just like a real TypeError. On such shells, the harness puts a *seal* before the name of the
-//! expected error, and only a sealed name passes. A test whose error can be proved in neither way is skipped.
+//! INTERPRETING.md requires checking the name of the error's constructor. Most shells print the
+//! `name` property instead, and print `throw "TypeError: no"` just like a real TypeError. On such
+//! shells, the harness prefixes the expected error's name with an *error tag*, and only a tagged
+//! name passes. A test whose error cannot be verified either way is skipped.
 
 use std::sync::LazyLock;
 
@@ -11,7 +12,7 @@ use regex::bytes::Regex;
 use serde::Deserialize;
 
 /// The error that the harness defines.
-const OWN_ERROR: &str = "Test262Error";
+const HARNESS_ERROR: &str = "Test262Error";
 /// The errors that an engine defines.
 const NATIVE_ERRORS: [&str; 9] = [
     "AggregateError",
@@ -25,42 +26,43 @@ const NATIVE_ERRORS: [&str; 9] = [
     "URIError",
 ];
 
-/// Finds, in the group `handles`, each word by which a test can get hold of an error. Such a test could copy the seal to a
-/// text or a subclass, or fail because of the changed name. The other alternatives skip what is harmless.
+/// Captures, in the group `handles`, each word through which a test can obtain an error object.
+/// Such a test could copy the tag to a string or a subclass, or fail because of the changed name.
+/// The other alternatives skip harmless code.
 #[expect(clippy::expect_used, reason = "a test uses the pattern")]
-static HANDLING: LazyLock<Regex> = LazyLock::new(|| {
+static ERROR_HANDLING: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x)
         /\* (?s-u:.)*? \*/ | // [^\r\n\u2028\u2029]*                                  # a comment
-        | throw \s+ new \s+ \w*Error \( (?: "[^"\n]*" | '[^'\n]*' | [^()"'] )* \) \s* [;}] # an error that is thrown at once
+        | throw \s+ new \s+ \w*Error \( (?: "[^"\n]*" | '[^'\n]*' | [^()"'] )* \) \s* [;}] # an error thrown immediately
         | (?P<handles> (?: "[^"\n]*? | '[^'\n]*? )? (?: Error | \b (?: catch | then | createRealm | import ) \b ) )
         | "[^"\n]*" | '[^'\n]*'                                                       # a string, in which no comment begins"#;
     Regex::new(pattern).expect("a constant pattern")
 });
 
-/// Where a shell takes the type from by which it reports an uncaught error: the key `error-type` of a host.
+/// Where a shell gets the type that it reports for an uncaught error: a host's `error-type` key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ErrorType {
-    /// From the constructor of the thrown value, so that the report needs no seal.
+    /// From the constructor of the thrown value, so no error tag is needed.
     Constructor,
-    /// From the property `name`.
+    /// From the `name` property.
     Name,
 }
 
 /// Why the output of a test could not prove the type of its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnprovableError {
-    /// The host has no [`ErrorType`], so that any thrown text could pass.
+    /// The host has no [`ErrorType`], so any thrown string could pass.
     #[error(
         "the host lacks `error-type` after its `error`; for most shells, the value is \"name\""
     )]
     NoErrorType,
-    /// The test expects a SyntaxError, and one of the parser could pass.
+    /// The test expects a SyntaxError at run time, but a parse error could pass for it.
     #[error(
         "the host lacks a pattern `runtime` in [syntax-error], which shows that code was running"
     )]
     NoPhase,
-    /// Nothing can apply a seal, because nothing comes before the test.
+    /// The error tag cannot be applied, because no code runs before the test.
     #[error(
         "a raw test proves the type of its error only after a file `harness`, which the host lacks"
     )]
@@ -72,15 +74,16 @@ pub enum UnprovableError {
     Forgeable,
 }
 
-/// A change to the name of one type of error.
+/// A tag that is prefixed to the name of one error type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorTag(&'static str);
 
 impl ErrorTag {
-    /// Returns the seal for errors of this type, if they exist before the test begins. A raw test has no `Test262Error`.
+    /// Returns the tag for this error type, if the type exists before the test starts. A raw test
+    /// has no `Test262Error`.
     pub fn new(kind: &str, is_raw: bool) -> Option<Self> {
-        if kind == OWN_ERROR && !is_raw {
-            return Some(Self(OWN_ERROR));
+        if kind == HARNESS_ERROR && !is_raw {
+            return Some(Self(HARNESS_ERROR));
         }
         NATIVE_ERRORS
             .into_iter()
@@ -88,26 +91,27 @@ impl ErrorTag {
             .map(Self)
     }
 
-    /// Returns whether a seal would say nothing about the error of the test with this source. A seal holds only if the test
-    /// catches and imports nothing, stays in its realm, and mentions errors only to throw a new one.
+    /// Returns whether the test with this source could bypass a tag. A tag is reliable only if the
+    /// test catches and imports nothing, stays in its realm, and mentions errors only to throw a
+    /// new one.
     pub fn is_bypassed_by(source: &[u8]) -> bool {
-        let mut found = HANDLING.captures_iter(source);
+        let mut found = ERROR_HANDLING.captures_iter(source);
         found.any(|groups| groups.name("handles").is_some())
     }
 
-    /// Returns the code that applies the seal, and that must be in one program with the harness.
+    /// Returns the code that applies the tag. It must be part of the same program as the harness.
     pub fn code(self) -> String {
         let Self(kind) = self;
         let name = format!("\"{ERROR_TAG}{kind}\"");
-        if kind == OWN_ERROR {
-            // The harness makes plain objects, whose names many shells do not print. This later declaration replaces the
-            // harness's own before any code runs.
+        if kind == HARNESS_ERROR {
+            // The harness creates plain objects, whose names many shells do not print. This later
+            // declaration is hoisted, so it replaces the harness's before any code runs.
             format!(
                 ";function {kind}(message) {{ var error = new Error(message); error.name = {name}; \
                  error.constructor = {kind}; return error; }}"
             )
         } else {
-            // An old engine may lack the type.
+            // An old engine may lack the error type, hence the `typeof` check.
             format!(";if (typeof {kind} === \"function\") {kind}.prototype.name = {name};")
         }
     }

@@ -9,11 +9,11 @@ use crate::syntax::frontmatter::{Fields, FrontmatterError, Quirks};
 pub type Frontmatter = Fields<Negative>;
 
 impl Frontmatter {
-    /// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
+    /// Parses the frontmatter in a test's source. Returns empty fields if there is none.
     ///
     /// # Errors
-    /// [`FrontmatterError`]: the frontmatter has no end, is not YAML, or one of the keys in [`Fields`] has a value of
-    /// the wrong kind.
+    /// [`FrontmatterError`]: the frontmatter is unterminated or not YAML, or one of the keys in
+    /// [`Fields`] has a value of the wrong type.
     pub fn read(source: &[u8]) -> Result<Self, FrontmatterError> {
         let Fields {
             flags,
@@ -36,14 +36,15 @@ impl Frontmatter {
         })
     }
 
-    /// Returns the type of the error that the test expects while its code runs, if it expects one.
+    /// Returns the type of the runtime error that the test expects, if any.
     pub fn runtime_error(&self) -> Option<&str> {
         let negative = self.negative.as_ref()?;
         (negative.phase == Phase::Runtime).then_some(&negative.kind)
     }
 
-    /// Whether only a mark can show that the test has reached its end. A negative test ends with its error, an
-    /// asynchronous one has a message of its own, and nothing may be added to a raw one.
+    /// Whether an end mark is needed to show that the test ran to completion. A negative test ends
+    /// with its error, an asynchronous test prints a completion message, and nothing may be added
+    /// to a raw test.
     pub fn needs_end_mark(&self) -> bool {
         self.negative.is_none() && !self.has_flag("async") && !self.has_flag("raw")
     }
@@ -106,7 +107,8 @@ mod tests {
         );
     }
 
-    /// V8's reader counts everything after a block that begins with a blank line as part of the block.
+    /// V8's reader counts everything after a block that begins with a blank line as part of the
+    /// block.
     #[test]
     fn a_block_ends_where_yaml_says() {
         assert!(read("info: |\n\n  text\nflags: [raw]").has_flag("raw"));

@@ -1,34 +1,37 @@
-//! The statements by which a test shows how far it has got. An exit code alone does not show that.
+//! The statements that print how far a test got, which an exit code alone does not reveal.
 
 use flotilla_messages::judge::{END_MARK, HARNESS_LOADED};
 
 use super::error_tag::ErrorTag;
 
-/// What is added to the harness and to a test. All of it follows their last lines, so no line number changes.
+/// The code appended to the harness and to a test. It follows their last lines, so line numbers do
+/// not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marks {
     /// Nothing.
     None,
-    /// The harness says that it has been evaluated. Otherwise its own error could pass a negative test.
+    /// The harness prints that it has been evaluated. Otherwise an error in the harness could make
+    /// a negative test pass.
     HarnessLoaded,
-    /// The harness applies this seal, and then says that it has been evaluated.
+    /// The harness applies this error tag, then prints that it has been evaluated.
     Tagged(ErrorTag),
-    /// The test says that it has reached its end, by a function that the harness has saved.
+    /// The test prints that it reached its end, using a function that the harness saved.
     End,
-    /// The test says that it has reached its end, by `print`. This is for a test without a harness.
+    /// The test prints that it reached its end, using `print`. For tests without a harness.
     BareEnd,
-    /// The test throws an error before it can say that.
+    /// The test throws an error instead of printing the end mark.
     Error,
 }
 
 impl Marks {
-    /// Returns the text that follows the harness.
+    /// Returns the code to append to the harness.
     pub fn after_harness(self) -> String {
         match self {
             Self::HarnessLoaded => format!(";print(\"{HARNESS_LOADED}\");\n"),
             Self::Tagged(error_tag) => error_tag.code() + &Self::HarnessLoaded.after_harness(),
-            // A test may replace `print`, and may count the global names. So the function is kept in those that the harness
-            // has anyway: in both, because a test may use one of the names for something else.
+            // A test may replace `print`, and may count the global names. So `print` is saved as a
+            // property of globals that the harness defines anyway. Two are used, because a test may
+            // redefine one of them.
             Self::End => ";if (typeof Test262Error === \"function\") Test262Error.$print = print; \
                  if (typeof assert === \"function\") assert.$print = print;\n"
                 .to_owned(),
@@ -36,7 +39,7 @@ impl Marks {
         }
     }
 
-    /// Returns the text that follows the test. That may end in a comment, or without a semicolon.
+    /// Returns the code to append to the test, which may end in a comment or without a semicolon.
     pub fn after_test(self) -> String {
         let saved = "(typeof Test262Error === \"function\" && Test262Error.$print || \
             typeof assert === \"function\" && assert.$print || print)";

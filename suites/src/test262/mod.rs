@@ -1,17 +1,17 @@
-//! Runs test262 from a bare checkout of tc39/test262 on any engine, by the rules of its
-//! INTERPRETING.md.
+//! Runs test262 from a plain checkout of tc39/test262 on any engine, following its INTERPRETING.md.
 //!
-//! The whole checkout is one [`suite`], either as the tree itself or within a project. A test's [`frontmatter`] says in which modes it runs, which
-//! harness files it needs and how it must end. A [`host`] adapts an engine's shell to that: its
-//! [templates](template) say how harness and test are put together into the files that the shell
-//! gets.
+//! The whole checkout is one [`suite`], either as the tree itself or within a project. A test's
+//! [`frontmatter`] specifies the modes in which it runs, the harness files that it needs and its
+//! expected outcome. A [`host`] adapts an engine's shell to these requirements: its
+//! [templates](template) define how the harness and the test are assembled into the files passed to
+//! the shell.
 //!
-//! V8's own suite test262, with V8's rules, is part of [`v8`](crate::v8).
+//! V8's test262 suite, which follows V8's rules, is handled by [`v8`](crate::v8).
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use choice::{FeatureFilter, is_about, selector};
+use choice::{FeatureFilter, is_test262_path, selector};
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Program, shell_words};
@@ -21,7 +21,7 @@ use suite::{TESTS, Test262Suite};
 use crate::expectations::StatusFile;
 use crate::files::select::{NameFilter, Pattern, Selector};
 use crate::files::{entries, read_text_if_there};
-use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
+use crate::kind::{Candidate, Loader, OpenContext, Opened, RunFacts, TypedPath};
 use crate::kit::error::{HostError, OpenError};
 use crate::kit::options::Warming;
 
@@ -50,7 +50,7 @@ pub use wpt_host::Scope;
 
 /// The name of the suite.
 pub const SUITE: &str = "test262";
-/// The time limit in seconds, as in test262-harness.
+/// The timeout in seconds, as in test262-harness.
 const TIMEOUT: f64 = 10.0;
 /// Where test262 is published.
 const REPOSITORY: &str = "https://github.com/tc39/test262";
@@ -64,7 +64,7 @@ pub struct Test262Loader {
 }
 
 impl Test262Loader {
-    /// Returns the loader if `--test262` names a checkout, or if the root is one.
+    /// Returns the loader if `--test262` specifies a checkout, or if the root is one.
     pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
         let root = run.root();
         let own = || is_root(root).then(PathBuf::new);
@@ -75,7 +75,7 @@ impl Test262Loader {
         })
     }
 
-    /// Returns the first parts of the names of tests.
+    /// Returns the first path components of test names.
     pub fn dirs(&self) -> Vec<String> {
         let stem = |path: PathBuf| Some(path.file_stem()?.to_str()?.to_owned());
         entries(&self.checkout, TESTS)
@@ -83,7 +83,7 @@ impl Test262Loader {
             .collect()
     }
 
-    /// Checks that the checkout is there, and says how to fetch it if not.
+    /// Checks that the checkout exists. If not, the error explains how to fetch it.
     fn check_fetched(&self) -> Result<(), OpenError> {
         if has_harness(&self.checkout) {
             return Ok(());
@@ -100,10 +100,10 @@ impl Test262Loader {
         })
     }
 
-    fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
         let run = &self.run;
         let path = opening.dir.join(format!("{SUITE}.status"));
-        // A checkout has no status file, unless a user wrote down what their engine does.
+        // A checkout has no status file unless the user wrote one for their engine.
         let text = read_text_if_there(run.root(), &path)?;
         let status = StatusFile::read(
             run.relative(&path),
@@ -145,7 +145,7 @@ impl Test262Loader {
     }
 }
 
-/// Returns the warning that `--warm` has no effect, if so.
+/// Returns a warning if `--warm` has no effect.
 ///
 /// # Errors
 /// [`HostError::Cold`]
@@ -156,7 +156,7 @@ fn why_not_warm(
 ) -> Result<Option<String>, HostError> {
     match (&host.warm, warming.published_by) {
         (None, _) if *program == Program::Builtin => Ok(Some(
-            "--warm has no effect: the built-in shell starts each test without loading the engine anew".into(),
+            "--warm has no effect: the built-in shell already starts each test without reloading the engine".into(),
         )),
         (None, _) => Err(HostError::Cold(host.kind.clone())),
         (Some(warm), Some(option)) if !warm.has_new_runtime => Ok(Some(format!(
@@ -170,10 +170,10 @@ fn why_not_warm(
 impl Loader for Test262Loader {
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
         let first = text.split('/').next().unwrap_or_default();
-        let is_of_other = first != SUITE && suites.iter().any(|suite| suite == first);
-        let is_own = is_about(&self.checkout, self.run.options.here.as_deref(), text)
+        let is_other_suite = first != SUITE && suites.iter().any(|suite| suite == first);
+        let is_own = is_test262_path(&self.checkout, self.run.options.here.as_deref(), text)
             || suites == [SUITE] && text.contains('*');
-        (is_own && !is_of_other).then(|| vec![self.selector(text)])
+        (is_own && !is_other_suite).then(|| vec![self.selector(text)])
     }
 
     fn nearest(&self, word: &str, _: &[String]) -> Option<String> {
@@ -184,7 +184,7 @@ impl Loader for Test262Loader {
         name == SUITE
     }
 
-    fn pattern(&self, _: &Path, _: &str, typed: Typed<'_>) -> Option<Pattern> {
+    fn pattern(&self, _: &Path, _: &str, typed: TypedPath<'_>) -> Option<Pattern> {
         Some(self.selector(typed.inside).pattern)
     }
 
@@ -194,15 +194,15 @@ impl Loader for Test262Loader {
             name: name.to_owned(),
             dir: self.checkout.to_path_buf(),
             needs_build: false,
-            also: None,
-            open: Box::new(|opening: &Opening<'_>| self.open(opening)),
+            forced_variant: None,
+            open: Box::new(|opening: &OpenContext<'_>| self.open(opening)),
         })
     }
 }
 
 /// Returns the command that fetches test262 into a directory of a project.
 pub fn fetch_command(root: &ReadRoot, dir: &Path) -> String {
-    // Without --checkout, git passes over a submodule that has `update = none`, as that of quickjs-ng does.
+    // Without --checkout, git skips a submodule with `update = none`, such as quickjs-ng's.
     let start = if submodule(root).is_some_and(|path| path == dir) {
         "git submodule update --init --checkout".to_owned()
     } else {
@@ -214,7 +214,7 @@ pub fn fetch_command(root: &ReadRoot, dir: &Path) -> String {
     )
 }
 
-/// Returns the path of the submodule of a repository that is test262, if it has one.
+/// Returns the path of a repository's test262 submodule, if any.
 pub fn submodule(root: &ReadRoot) -> Option<PathBuf> {
     let modules = root.text(".gitmodules")?;
     modules.split("[submodule").find_map(|module| {
@@ -229,7 +229,7 @@ pub fn submodule(root: &ReadRoot) -> Option<PathBuf> {
     })
 }
 
-/// A file of every checkout's harness.
+/// A harness file that exists in every checkout.
 const HARNESS: &str = "harness/assert.js";
 
 /// Whether a directory is a checkout of test262, with or without its harness.

@@ -1,8 +1,9 @@
-//! Finds out how test262 can run on a shell that has no host, and writes that down as a host file.
+//! Works out how to run test262 on a shell that has no host, and generates a host file for it.
 //!
-//! The probe first asks the shell what it has, with one script. That may show a shell for which a host is shipped.
-//! Otherwise the probe drafts hosts, and keeps what passes the [checks](super::checks). These run through the same templates
-//! and the same judge as real tests, so that a draft is never better here than in a run. What no draft can do is skipped.
+//! The probe first runs one feature detection script, which may identify a shell with a shipped
+//! host. Otherwise it drafts hosts and keeps what passes the [checks](super::checks). The checks
+//! use the same templates and judge as real tests, so a draft never does better here than in a run.
+//! Tests that no draft can run are skipped.
 
 mod warm;
 
@@ -29,24 +30,26 @@ use crate::kit::options::{Listings, Options};
 use crate::kit::text_arg;
 use crate::plain;
 
-/// The time limit of each script. A shell in Java takes seconds to start on a busy machine.
+/// The timeout for each script. A shell written in Java takes seconds to start on a busy machine.
 const MAX_TIME: Duration = Duration::from_secs(20);
-/// The number of bytes that a script may print.
+/// The maximum number of bytes that a script may print.
 const MAX_OUTPUT: usize = 1 << 20;
 
-/// The file that the shell gets, in the stand-in for a checkout.
+/// The file passed to the shell, inside the stand-in checkout.
 const COMPILED: &str = "test/compiled.js";
 
-/// The preludes of drafts. The last two are for young engines that lack closures, with and without a working `print`.
+/// The preludes to try. The last two are for immature engines that lack closures, with and without
+/// a working `print`.
 const PRELUDES: [&str; 3] = [
     include_str!("../../../conf/hosts/probed.js"),
     "var $262 = {};\n",
     "var $262 = {};\nfunction print(text) { console.log(text); }\n",
 ];
-/// The words that may have to come before the file, as in `tjs run FILE`.
+/// The subcommands that a shell may require before the file, as in `tjs run FILE`.
 const SUBCOMMANDS: [Option<&str>; 3] = [None, Some("run"), Some("exec")];
-/// Patterns for uncaught errors, the strictest first: the name begins a line, follows the word "uncaught", or stands
-/// anywhere before a colon. Some shells do not name a SyntaxError.
+/// Patterns for uncaught errors, strictest first: the name starts a line, follows the word
+/// "uncaught", or appears anywhere before a colon. Some shells do not print the name of a
+/// SyntaxError.
 const ERROR_PATTERNS: [&str; 3] = [
     r"^(?P<type>(?:[A-Z]\w*)?Error)\b",
     r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
@@ -56,12 +59,12 @@ const ERROR_PATTERNS: [&str; 3] = [
 const ERROR_TYPES: [&str; 2] = ["name", "constructor"];
 /// The pattern for a shell that fails after an unhandled rejection.
 const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";
-/// The checks by which a shipped host is taken to fit a shell.
+/// The checks that a shipped host must pass to be considered a match for a shell.
 const ESSENTIALS: [HostCheck; 2] = [checks::SCRIPT_END, checks::FAILURE];
-/// The options by which shells are told to run a module.
+/// The options that shells use to run a module.
 const MODULE_OPTIONS: [&str; 2] = ["--module", "-m"];
-/// The members of `$262` that need the engine's help, each with what tests have besides its name if they use it: a feature,
-/// or a file of the harness.
+/// The members of `$262` that need engine support, each with the features and harness files that
+/// indicate that a test uses it.
 const MEMBERS: [(&str, &[&str], &[&str]); 7] = [
     ("createRealm", &["cross-realm"], &[]),
     ("evalScript", &[], &[]),
@@ -79,8 +82,8 @@ const MEMBERS: [(&str, &[&str], &[&str]); 7] = [
 const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
     try { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 1, 0); } catch (error) { return true; } })()";
 
-/// Returns the host of a run: the one that is named, that of the shell's name, or else what a probe finds. In the last case
-/// it comes with a line for the user.
+/// Returns the host for a run: the one specified by the user, the one that matches the shell's
+/// name, or else the result of a probe. A probed host may come with a note for the user.
 ///
 /// # Errors
 /// A host that cannot be read, or a shell on which tests cannot run.
@@ -94,7 +97,8 @@ pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
         return Ok((Host::named(kind)?, None));
     }
     match ShellProbe::for_run(run)?.find()? {
-        // A broken engine looks the same, so only the user can say this.
+        // A broken engine also aborts after errors, so only the user can declare that aborts are
+        // normal.
         Finding::Shipped { aborts: true, .. } | Finding::Drafted(Draft { aborts: true, .. }) => {
             Err(HostError::Probe {
                 shell,
@@ -105,43 +109,45 @@ pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
         Finding::Drafted(draft) => {
             let lacks = draft.lacks();
             let note = (!lacks.is_empty()).then(|| {
-                format!("a probe did not find these in {shell}, so tests that need them are skipped: {}; 'runner host init' saves this in a file that you can edit", lacks.join(", "))
+                format!("tests are skipped if they need features that a probe did not find in {shell}: {}\nhelp: run 'runner host init' to save the result in a file that you can edit", lacks.join(", "))
             });
             Ok((draft.host()?, note))
         }
     }
 }
 
-/// What a probe has found.
+/// The result of a probe.
 enum Finding {
-    /// The shell is that of this shipped host.
+    /// The shell matches this shipped host.
     Shipped {
         kind: &'static str,
-        /// Whether the shell aborts after an uncaught error, although the host does not say so.
+        /// Whether the shell aborts after an uncaught error, although the host does not declare
+        /// that.
         aborts: bool,
     },
-    /// This host runs tests on it.
+    /// This generated host can run tests on the shell.
     Drafted(Draft),
 }
 
-/// A host for a shell that runs one file.
+/// A candidate host for a shell that runs one file.
 #[derive(Clone, Debug, Default)]
 struct Draft {
-    /// The word before all other arguments, if the shell needs one.
+    /// The subcommand that precedes all other arguments, if the shell needs one.
     subcommand: Option<&'static str>,
-    /// The script that comes before each test.
+    /// The script that runs before each test.
     prelude: &'static str,
     /// The pattern for uncaught errors, without flags.
     error: String,
     /// Whether the shell aborts after an uncaught error.
     aborts: bool,
-    /// The value of `error-type`, if one lets the pattern prove the type of an error at run time.
+    /// The value of `error-type`, if there is one with which the pattern can verify the type of a
+    /// runtime error.
     error_type: Option<&'static str>,
-    /// Whether the pattern names a syntax error.
+    /// Whether the pattern recognises syntax errors.
     names_syntax_errors: bool,
     /// The sections for modules, if modules can run.
     module: Option<String>,
-    /// The names of the facts that hold for the shell.
+    /// The names of the features detected in the shell.
     facts: Vec<String>,
 }
 
@@ -157,7 +163,7 @@ impl Draft {
             .collect()
     }
 
-    /// Returns what the shell lacks, so that tests are skipped.
+    /// Returns the missing capabilities that cause tests to be skipped.
     fn lacks(&self) -> Vec<String> {
         let mut lacks = Vec::new();
         if self.module.is_none() {
@@ -167,7 +173,7 @@ impl Draft {
             lacks.push("Intl".into());
         }
         if self.error_type.is_none() || !self.names_syntax_errors {
-            lacks.push("names of errors".into());
+            lacks.push("error names".into());
         }
         lacks.extend(self.missing_members());
         lacks
@@ -190,7 +196,7 @@ impl Draft {
             abort = if self.aborts { "fail" } else { "crash" },
             prelude = self.prelude,
             module = self.module.as_deref().unwrap_or(
-                "# The probe found no way. If the shell has one, write it down like this:\n\
+                "# The probe found no way to run modules. If the shell supports them, configure it like this:\n\
                  # [module]\n# args = [\"%{compiled}\", \"--module\", \"%{test}\"]\n# file = \"%{prelude}%{harness}\"\n"
             ),
         );
@@ -198,17 +204,17 @@ impl Draft {
             text.push_str("\n[wpt]\nargs = [\"%{compiled}\"]\n");
             text = text.replace("args = [", &format!("args = [\"{word}\", "));
         }
-        let mut leave_out = |keys: String, reason: &str| {
-            text.push_str(&format!("\n[[left-out]]\n{keys}\nreason = \"{reason}\"\n"));
+        let mut add_skip_rule = |keys: String, reason: &str| {
+            text.push_str(&format!("\n[[skip]]\n{keys}\nreason = \"{reason}\"\n"));
         };
         if !self.has("Intl") {
-            leave_out(
+            add_skip_rule(
                 r#"below = ["intl402", "staging/intl402"]"#.into(),
                 "the shell has no Intl",
             );
         }
         if !self.names_syntax_errors {
-            leave_out(
+            add_skip_rule(
                 r#"negative = ["parse", "resolution"]"#.into(),
                 "the shell's output does not name the error that they expect",
             );
@@ -221,13 +227,14 @@ impl Draft {
                     keys.push_str(&format!("\n{key} = {values:?}"));
                 }
             }
-            leave_out(keys, &format!("the shell has no $262.{member}"));
+            add_skip_rule(keys, &format!("the shell has no $262.{member}"));
         }
         text
     }
 }
 
-/// Returns the ways to run a module, each as sections of a host file. The harness must be a global script in all.
+/// Returns the ways to run a module, each as sections of a host file. All of them load the harness
+/// as a global script.
 fn module_sections() -> Vec<String> {
     let mut proved = Vec::new();
     let mut unproved = Vec::new();
@@ -252,22 +259,24 @@ fn module_sections() -> Vec<String> {
 pub struct ShellProbe {
     /// The shell, relative to the root.
     shell: String,
-    /// The words before those of a host.
+    /// The start of the command, before the host's arguments.
     command: Vec<OsString>,
     listings: Listings,
     /// A stand-in for a checkout.
     dir: TempDir,
-    /// Files are written to `dir` through this root, because a confined shell may leave links there.
+    /// Files are written to `dir` through this root, because a confined shell may leave links
+    /// there.
     files: WriteRoot,
-    /// What each command did with its files. Drafts that differ only in their patterns share these.
+    /// The cached output of each attempt. Drafts that differ only in their patterns share the same
+    /// attempts.
     outputs: RefCell<HashMap<Attempt, Output>>,
 }
 
-/// The arguments of a script, its text, and that of its harness.
+/// The command line, script and harness of one execution.
 type Attempt = (Vec<OsString>, Vec<u8>, Option<Vec<u8>>);
 
 impl ShellProbe {
-    /// Returns a host file for the shell of these options.
+    /// Returns a host file for the shell that these options specify.
     ///
     /// # Errors
     /// Tests cannot run on the shell.
@@ -276,15 +285,15 @@ impl ShellProbe {
             match Self::for_run(&plain::facts(options, None)?)?.find()? {
                 Finding::Drafted(draft) => draft.text(),
                 Finding::Shipped { kind, aborts } => format!(
-                    "# The shell is that of a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
-                 # here replace those, except for [flags] and [[left-out]], which are added.\nextends = \"{kind}\"\n{}",
+                    "# The shell matches a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
+                 # here replace that host's, except for [flags] and [[skip]], which are merged.\nextends = \"{kind}\"\n{}",
                     if aborts { "abort = \"fail\"\n" } else { "" }
                 ),
             },
         )
     }
 
-    /// Runs all checks on the shell and the host of these options. Returns their results.
+    /// Runs all checks on the shell and host that these options specify, and returns the results.
     ///
     /// # Errors
     /// There is no host, or the shell does not start.
@@ -292,7 +301,7 @@ impl ShellProbe {
         let run = plain::facts(options, None)?;
         let probe = Self::for_run(&run)?;
         let (host, _) = host_of(&run)?;
-        // If no script runs, each check that must fail would seem to work.
+        // If no script runs at all, every check that must fail would appear to work, so stop here.
         if let Some((_, output)) = probe.attempt(&host, &checks::SCRIPT)?
             && !output.exit.success()
         {
@@ -302,16 +311,20 @@ impl ShellProbe {
         }
         let mut results = Vec::new();
         for check in checks::ALL {
-            // If modules cannot run, none can pass wrongly.
+            // Without module support no module test can pass wrongly, so these checks are
+            // unnecessary.
             let is_proof = check.title == checks::MODULE_END.title;
             if host.module.is_none() && (is_proof || check.title == checks::MODULE_FAILURE.title) {
                 continue;
             }
-            if host.error_type.is_none() && check.is_of_error_type() {
+            if host.error_type.is_none() && check.verifies_error_type() {
                 continue;
             }
-            let problem = if is_proof && !host.proves_modules() {
-                Some("modules are unproved, since the host has no %{mark} for them".to_owned())
+            let problem = if is_proof && !host.modules_print_end_mark() {
+                Some(
+                    "module results cannot be verified, because the host has no %{mark} for them"
+                        .to_owned(),
+                )
             } else {
                 probe.problem(&host, check)?
             };
@@ -332,7 +345,7 @@ impl ShellProbe {
         Ok(results.into_iter().map(result).collect())
     }
 
-    /// Runs a trial of a run, whose arguments begin with the extra flags.
+    /// Runs a smoke test, whose arguments start with the run's extra flags.
     pub(crate) fn run_smoke_test(
         &self,
         run: &RunFacts,
@@ -377,16 +390,18 @@ impl ShellProbe {
     }
 
     fn find(&self) -> Result<Finding, HostError> {
-        // A name proves nothing, but some shipped hosts have no other sign.
+        // Try the shipped host that matches the shell's name first. The name proves nothing, but
+        // some shipped hosts cannot be recognised any other way.
         if let Some(kind) = Host::kind_of_shell(Path::new(&self.shell))
             && let Some(finding) = self.try_shipped(kind)?
         {
             return Ok(finding);
         }
-        let signs = Host::signs();
-        let mut draft = self.first_draft(&signs)?;
-        for (kind, _) in signs.iter().filter(|(kind, _)| draft.has(kind)) {
-            // A program that embeds an engine looks like its shell, but has other options.
+        let host_probes = Host::probe_expressions();
+        let mut draft = self.first_draft(&host_probes)?;
+        for (kind, _) in host_probes.iter().filter(|(kind, _)| draft.has(kind)) {
+            // A program that embeds an engine has the same globals as that engine's shell but
+            // different options, so verify that the shipped host works.
             if let Some(finding) = self.try_shipped(kind)? {
                 return Ok(finding);
             }
@@ -401,8 +416,9 @@ impl ShellProbe {
         Ok(Finding::Drafted(draft))
     }
 
-    /// Returns a draft for the first way in which the shell runs a script, or else the error of the usual way.
-    fn first_draft(&self, signs: &[(&str, String)]) -> Result<Draft, HostError> {
+    /// Returns a draft for the first invocation with which the shell runs a script. If none works,
+    /// returns the error from the first one tried, which is the most common.
+    fn first_draft(&self, host_probes: &[(&str, String)]) -> Result<Draft, HostError> {
         let mut errors = Vec::new();
         for subcommand in SUBCOMMANDS {
             for prelude in PRELUDES {
@@ -413,7 +429,7 @@ impl ShellProbe {
                     error_type: Some(ERROR_TYPES[0]),
                     ..Draft::default()
                 };
-                match self.survey(&draft, signs) {
+                match self.detect_features(&draft, host_probes) {
                     Ok(facts) => return Ok(Draft { facts, ..draft }),
                     Err(
                         error @ HostError::Probe {
@@ -443,10 +459,15 @@ impl ShellProbe {
         Ok(failed.is_some_and(|(_, output)| flotilla_judge::is_abort(output.exit)))
     }
 
-    /// Asks the shell what it has. Returns the names of the facts that hold, among them those of `signs`.
-    fn survey(&self, draft: &Draft, signs: &[(&str, String)]) -> Result<Vec<String>, HostError> {
+    /// Runs the feature detection script. Returns the names of the detected features, and of the
+    /// shipped hosts in `host_probes` whose expressions are true.
+    fn detect_features(
+        &self,
+        draft: &Draft,
+        host_probes: &[(&str, String)],
+    ) -> Result<Vec<String>, HostError> {
         const MARK: &str = "Flotilla:Has:";
-        let mut facts = signs.to_vec();
+        let mut facts = host_probes.to_vec();
         facts.extend(
             ["Intl", "Promise", "Symbol"]
                 .map(|name| (name, format!("typeof {name} !== 'undefined'"))),
@@ -479,7 +500,7 @@ impl ShellProbe {
             .map(String::from)
             .collect();
         if output.timed_out {
-            Err(self.error(ProbeError::Hangs(self.time_limit().as_secs())))
+            Err(self.error(ProbeError::Hangs(self.timeout().as_secs())))
         } else if !output.exit.success() {
             Err(self.error(ProbeError::Fails(output.exit, printed(&output))))
         } else if found.last().is_none_or(|last| last != "end") {
@@ -489,16 +510,17 @@ impl ShellProbe {
         }
     }
 
-    /// Checks that errors show in the exit code, and chooses the pattern that names most of them.
+    /// Checks that errors are reflected in the exit code, and chooses the pattern that recognises
+    /// the most errors.
     fn find_errors(&self, draft: &mut Draft) -> Result<(), HostError> {
         draft.aborts = self.aborts(&draft.host()?)?;
         for (check, what) in [
-            (checks::OWN_ERROR, "an uncaught exception"),
+            (checks::HARNESS_ERROR, "an uncaught exception"),
             (checks::ENGINE_ERROR, "an uncaught TypeError"),
             (checks::SYNTAX_ERROR, "a syntax error"),
         ] {
             if self
-                .sound_output(&draft.host()?, &check)?
+                .checked_output(&draft.host()?, &check)?
                 .is_some_and(|output| output.exit.success())
             {
                 return Err(self.error(ProbeError::AlwaysSucceeds(what)));
@@ -514,28 +536,30 @@ impl ShellProbe {
             tried.error_type = self.find_error_type(&tried)?;
             drafts.push(tried);
         }
-        let faults = |tried: &Draft| (!tried.names_syntax_errors, tried.error_type.is_none());
-        if let Some(best) = drafts.into_iter().min_by_key(faults) {
+        let shortcomings = |tried: &Draft| (!tried.names_syntax_errors, tried.error_type.is_none());
+        if let Some(best) = drafts.into_iter().min_by_key(shortcomings) {
             *draft = best;
         }
         Ok(())
     }
 
-    /// Returns the value of `error-type` with which the pattern of a draft tells errors from their lookalikes.
+    /// Returns the value of `error-type` with which a draft's pattern distinguishes errors from
+    /// their lookalikes.
     fn find_error_type(&self, draft: &Draft) -> Result<Option<&'static str>, HostError> {
         for value in ERROR_TYPES {
             let tried = Draft {
                 error_type: Some(value),
                 ..draft.clone()
             };
-            if self.works(&tried.host()?, &checks::OF_ERROR_TYPE)? {
+            if self.works(&tried.host()?, &checks::ERROR_TYPE_CHECKS)? {
                 return Ok(Some(value));
             }
         }
         Ok(None)
     }
 
-    /// Adds the pattern for unhandled rejections if the shell needs it, and if it does not hide other errors.
+    /// Adds the pattern for unhandled rejections if the shell needs it, and if it does not hide
+    /// other errors.
     fn find_rejections(&self, draft: &mut Draft) -> Result<(), HostError> {
         if self.works(&draft.host()?, &[checks::REJECTION])? {
             return Ok(());
@@ -566,10 +590,10 @@ impl ShellProbe {
         Ok(())
     }
 
-    /// Returns whether all of these checks end as they should.
+    /// Returns whether all of these checks have their expected outcome.
     fn works(&self, host: &Host, checks: &[HostCheck]) -> Result<bool, HostError> {
         for check in checks {
-            self.sound_output(host, check)?;
+            self.checked_output(host, check)?;
             if let Some(problem) = self.problem(host, check)? {
                 log::debug!(
                     "the host {} fails the check '{}': {problem}",
@@ -582,8 +606,9 @@ impl ShellProbe {
         Ok(true)
     }
 
-    /// Returns the output of a check. A crash or a hang is an error: it must not pass for a feature that the shell lacks.
-    fn sound_output(&self, host: &Host, check: &HostCheck) -> Result<Option<Output>, HostError> {
+    /// Returns the output of a check. A crash or hang is an error, so that it is not mistaken for a
+    /// missing feature.
+    fn checked_output(&self, host: &Host, check: &HostCheck) -> Result<Option<Output>, HostError> {
         let Some((judge, output)) = self.attempt(host, check)? else {
             return Ok(None);
         };
@@ -595,24 +620,26 @@ impl ShellProbe {
         Err(self.error(ProbeError::Breaks(how, check.code)))
     }
 
-    /// Returns why a check does not end as it should, if so.
+    /// Returns why a check does not have its expected outcome, or `None` if it does.
     fn problem(&self, host: &Host, check: &HostCheck) -> Result<Option<String>, HostError> {
         let Some((judge, output)) = self.attempt(host, check)? else {
             return Ok(Some("the host has no section [module]".into()));
         };
         let judged = flotilla_judge::judge(&judge, &output, None);
         Ok(match (judged.outcome == Outcome::Pass, check.must_fail) {
-            (true, true) if check.is_of_error_type() => {
-                Some("a test that must fail has passed, so `error-type` is wrong".into())
+            (true, true) if check.verifies_error_type() => {
+                Some("a test that must fail passed, so `error-type` is wrong".into())
             }
-            (true, true) => Some("a test that must fail has passed".into()),
-            // The missing mark fails such a test, but nothing would fail a raw one.
+            (true, true) => Some("a test that must fail passed".into()),
+            // This test fails only because its end mark is missing. A raw test has no end mark, so
+            // it would pass wrongly.
             (false, true) if check.is_essential() && output.exit.success() => {
                 Some("the shell exits with 0".into())
             }
             (false, false) => {
                 let why = judged.why.unwrap_or_else(|| judged.outcome.to_string());
-                // Some engines name the file of the check, which is gone when the user reads this.
+                // Some engines print the path of the check's file. Strip it, because the file is
+                // deleted by the time the user reads this.
                 let in_file = format!(" in {}", self.dir.path().display());
                 let why = why.split(&in_file).next().unwrap_or_default();
                 Some(untrusted_text(
@@ -624,7 +651,7 @@ impl ShellProbe {
         })
     }
 
-    /// Writes a check as the test with this name. Returns the checkout, and the test.
+    /// Writes a check as a test with this name. Returns the stand-in checkout and the test.
     fn write_check(
         &self,
         host: &Host,
@@ -638,7 +665,8 @@ impl ShellProbe {
             .replace(file.as_ref(), &text)
             .map_err(|error| self.error(error))?;
         let matter = Frontmatter::read(&text).unwrap_or_default();
-        // The checks of lookalikes mention errors, but none of them copies a seal.
+        // The checks for fake errors mention errors, but none of them copies an error tag, so they
+        // can run with one.
         let source = TestSource {
             bypasses_tag: false,
             ..TestSource::new(host, name, file, matter, &text)
@@ -646,7 +674,8 @@ impl ShellProbe {
         Ok((root, source))
     }
 
-    /// Runs a check. Returns its judge and its output; `None` if the host cannot run such tests.
+    /// Runs a check. Returns its judge and its output, or `None` if it is a module and the host
+    /// does not support modules.
     fn attempt(
         &self,
         host: &Host,
@@ -654,23 +683,26 @@ impl ShellProbe {
     ) -> Result<Option<(Judge, Output)>, HostError> {
         let (root, source) = self.write_check(host, check, "check")?;
         // This fails only for includes, of which checks have none.
-        let Ok(Some(half)) = source.half(host, source.matter.has_flag("onlyStrict"), &root) else {
+        let Ok(Some(invocation)) =
+            source.invocation(host, source.matter.has_flag("onlyStrict"), &root)
+        else {
             return Ok(None);
         };
-        let mut files = half
+        let mut files = invocation
             .recipe
             .assemble(&root, |path| root.read(path))
             .map_err(|error| self.error(error.source))?;
-        // A module runs in place, so its text is not in the files by which attempts are told apart.
+        // A module runs in place, so its source is not part of the cache key. Append the title to
+        // keep attempts distinct.
         files.file.extend(format!("\n// {}\n", check.title).bytes());
-        Ok(Some((half.judge, self.run(&half.args, files)?)))
+        Ok(Some((invocation.judge, self.run(&invocation.args, files)?)))
     }
 
-    fn time_limit(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         self.listings.limit(Instant::now()).0.min(MAX_TIME)
     }
 
-    /// Returns the command of the shell with these arguments of a host.
+    /// Returns the shell's command with these host arguments.
     fn command_with(&self, args: &[Arg]) -> ListCommand {
         let compiled = self.dir.path().join(COMPILED);
         let mut argv = self.command.clone();
@@ -683,12 +715,12 @@ impl ShellProbe {
             argv,
             env: Default::default(),
             unset_env: Vec::new(),
-            timeout: self.time_limit(),
+            timeout: self.timeout(),
             max_output: MAX_OUTPUT,
         }
     }
 
-    /// Runs the shell on a file and its harness, unless that was done before.
+    /// Runs the shell on a file and its harness, or returns the cached output.
     fn run(&self, args: &[Arg], files: Assembled) -> Result<Output, HostError> {
         let command = self.command_with(args);
         let attempt = (
@@ -718,7 +750,7 @@ impl ShellProbe {
     }
 }
 
-/// Creates the directory with the files of the checks.
+/// Creates the stand-in checkout for the checks.
 fn create_files() -> std::io::Result<(TempDir, WriteRoot)> {
     let dir = TempDir::with_prefix(".flotilla-probe-")?;
     let files = WriteRoot::open(dir.path())?;
@@ -730,7 +762,7 @@ fn create_files() -> std::io::Result<(TempDir, WriteRoot)> {
     Ok((dir, files))
 }
 
-/// Returns the beginning of what a shell has printed, on indented lines of its own.
+/// Returns the first few lines of a shell's output, indented.
 fn printed(output: &Output) -> String {
     const MAX_LINES: usize = 8;
     let text = untrusted_lines(

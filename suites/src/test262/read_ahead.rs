@@ -1,6 +1,8 @@
-//! Reads the frontmatter of many tests at once, and keeps it in a file for the next listing.
+//! Prefetches the frontmatter of many tests in parallel, and caches it in a file for the next
+//! listing.
 //!
-//! The [sealed] file has a line for each test: its name, its stamp if it has one, and its facts.
+//! The [checksummed] file contains one line per test: its name, its file stamp if available, and
+//! its facts.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -15,28 +17,30 @@ use flotilla_os::{ReadRoot, checksummed, unix_nanos};
 use super::frontmatter::Frontmatter;
 use crate::kit::map_in_parallel;
 
-/// The first bytes of the file, with the version of its form.
+/// The file's magic bytes, which include the format version.
 const MAGIC: &checksummed::Magic = b"FLOFRNT1";
-/// Fewer tests are read sooner than the file.
+/// Below this number of tests, reading them is faster than reading the cache file.
 const MIN_FILES: usize = 256;
-/// More than there are processors: on a cold disk, most threads wait.
+/// The number of reader threads. It may exceed the number of processors, because on a cold disk
+/// most threads wait for I/O.
 const THREADS: usize = 12;
-/// The number of tests that a thread takes at a time.
-const AT_A_TIME: usize = 64;
+/// The number of tests that a thread takes per batch.
+const BATCH_SIZE: usize = 64;
 /// Separates the items of a list.
 const ITEM: &str = "\x1f";
 
-/// The lines of tests.
+/// The prefetched facts, one line per test.
 #[derive(Debug, Default)]
 pub struct ReadAhead {
     text: String,
-    /// Where the line of a test is, by the hash of its name.
+    /// The range of each test's line in `text`, by the hash of its name.
     lines: HashMap<u64, Range<usize>>,
 }
 
 impl ReadAhead {
-    /// Reads the tests `NAME.js` in `dir`, except those that a file in `cache` knows. `texts` are searched for in their
-    /// sources. Tests that cannot be read are left out: reading them alone reports why.
+    /// Reads the tests `NAME.js` in `dir`, except those with a valid entry in `cache`, and searches
+    /// their sources for `texts`. Unreadable tests are omitted: the error is reported when such a
+    /// test is read individually.
     pub fn new(dir: &ReadRoot, names: &[&str], texts: &[&str], cache: Option<&Path>) -> Self {
         if names.len() < MIN_FILES {
             return Self::default();
@@ -52,18 +56,18 @@ impl ReadAhead {
             text: String::new(),
         };
         all.extend(text);
-        // Each test is checked against its line by its stamp. A test whose line is still valid adds
-        // nothing. Any other test is read and gets a new line, which is empty if the test cannot be
-        // read, so that its old facts no longer count.
+        // Validate each test's line against its stamp. A valid line is kept. Any other test is read
+        // and its line replaced, with an empty one if the test is unreadable, so that stale facts
+        // are not used.
         let new_line = |name: &str, opened: &mut OpenDirectory| {
             let known = all.line(name);
             match facts(dir, &[name, ".js"].concat(), opened, known, texts) {
                 Some(Cow::Borrowed(_)) => None,
-                // An empty line is not decoded.
+                // An empty line fails to decode, so the test is treated as not cached.
                 found => Some([name, "\t", &found.unwrap_or_default(), "\n"].concat()),
             }
         };
-        let chunks: Vec<_> = names.chunks(AT_A_TIME).collect();
+        let chunks: Vec<_> = names.chunks(BATCH_SIZE).collect();
         let outdated = map_in_parallel(&chunks, THREADS, |_, names| {
             let fit_in_a_line = names
                 .iter()
@@ -82,7 +86,7 @@ impl ReadAhead {
         let is_worth_saving = outdated.lines().any(has_stamp);
         all.extend(outdated);
         if is_worth_saving && let Some(file) = file {
-            // Sorted, so that the next listing finds neighbours in the processor's cache.
+            // Sorted, so that neighbouring tests share processor cache lines in the next listing.
             let mut lines: Vec<&str> = all
                 .lines
                 .values()
@@ -90,14 +94,14 @@ impl ReadAhead {
                 .collect();
             lines.sort_unstable();
             if let Err(error) = checksummed::write(&file, MAGIC, lines.concat().as_bytes()) {
-                // The next listing is only slower.
+                // Best-effort: the next listing will only be slower.
                 log::debug!("cannot write {}: {error}", file.display());
             }
         }
         all
     }
 
-    /// Adds lines, which replace those of the same tests.
+    /// Adds lines, replacing any existing lines for the same tests.
     fn extend(&mut self, text: String) {
         let mut at = self.text.len();
         for line in text.split_inclusive('\n') {
@@ -122,13 +126,14 @@ impl ReadAhead {
             .strip_suffix('\n')
     }
 
-    /// Returns the frontmatter of a test, and those of the texts that its source has.
+    /// Returns a test's frontmatter, and the search strings that its source contains.
     pub fn get(&self, name: &str) -> Option<(Frontmatter, &str)> {
         decode(self.line(name)?.split_once('\t')?.1)
     }
 }
 
-/// The directory of the latest test. Neighbours share it, and the kernel need not walk its path again.
+/// The directory of the most recent test, kept open so that the kernel need not resolve its path
+/// again for neighbouring tests.
 #[derive(Default)]
 struct OpenDirectory(Option<TestDirectory>);
 
@@ -166,7 +171,7 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Returns `known` if it is valid, or else reads the test, which is `file` below `dir`.
+/// Returns `known` if it is still valid. Otherwise reads the facts from `file` below `dir`.
 fn facts<'a>(
     dir: &ReadRoot,
     file: &str,
@@ -190,7 +195,8 @@ fn facts<'a>(
     Some(format!("{}\t{facts}", stamp.unwrap_or_default()).into())
 }
 
-/// `None` if the line would not say the same, because a value has a separator.
+/// Encodes a test's facts as a line. Returns `None` if the line would not round-trip, because a
+/// value contains a separator.
 fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
     let Frontmatter {
         flags,
@@ -217,7 +223,7 @@ fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
 }
 
 fn decode(line: &str) -> Option<(Frontmatter, &str)> {
-    // For such short fields, a set of characters is found sooner than a single one.
+    // For fields this short, searching for a set of characters is faster than for a single `char`.
     let mut fields = line.split(['\t']);
     let mut list = || {
         Some(
@@ -294,7 +300,7 @@ mod tests {
     #[test]
     #[ignore = "needs reliable-times"]
     fn the_line_of_a_settled_file_counts_while_its_stamp_is_the_same() {
-        // A test cannot make an old file, because the kernel alone sets the time of a change.
+        // A test cannot backdate a file, because only the kernel sets the change time.
         let old = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
         let line = facts(old, None, &[]).unwrap();
         assert!(!line.starts_with('\t'), "the line has no stamp");

@@ -1,4 +1,4 @@
-//! A bare checkout as a suite.
+//! A plain test262 checkout as a suite.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -15,40 +15,42 @@ use crate::files::read;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, EMPTY, Engine, FileError, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteInfo,
-    SuiteKind, TestError, TestKey, TestRef,
+    EMPTY_SCRIPT, Engine, FileError, LocalOnly, Needs, PreparedTest, RunFacts, Scoring, Source,
+    SuiteInfo, SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::Test262Options;
 
-/// The directory of the tests, relative to the root.
+/// The tests directory, relative to the checkout.
 pub const TESTS: &str = "test";
 /// A checkout of test262 as a suite.
 #[derive(Debug)]
 pub struct Test262Suite {
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
-    /// The checkout's directory: relative to the root, empty for the root itself, and absolute outside of it.
+    /// The checkout's directory: relative to the root, empty for the root itself, or absolute if it
+    /// is outside the root.
     pub place: PathBuf,
-    /// How the engine's shell is started, and what it can do.
+    /// How to invoke the engine's shell, and what it supports.
     pub host: Host,
-    /// The features whose tests run.
+    /// The `--features` filter.
     pub features: FeatureFilter,
-    /// The tests that the user keeps out of warm engines.
+    /// The tests that the user excludes from warm engines.
     pub always_cold: NameFilter,
     /// The program that runs the tests.
     pub program: Program,
-    /// What a listing has read in advance.
+    /// The frontmatter that a listing prefetched.
     pub ahead: OnceLock<ReadAhead>,
 }
 
 impl Test262Suite {
-    /// Returns the path of the directory of the tests.
+    /// Returns the path of the tests directory.
     pub fn tests_dir(&self) -> PathBuf {
         self.run.root().join(&self.place).join(TESTS)
     }
 
-    /// Returns none for the built-in shell, unless something comes between it and its own host.
+    /// Returns the host's smoke tests. The built-in shell needs none, unless there is a command
+    /// prefix, extra flags or a custom host.
     fn smoke_tests(&self) -> Vec<SmokeTest> {
         let RunFacts {
             options,
@@ -76,9 +78,10 @@ impl SuiteKind for Arc<Test262Suite> {
             options: [keys::<Test262Options>(), vec!["host".into()]].concat(),
             smoke_tests: self.smoke_tests(),
             skipped: self.run.build.skips_other_suites(),
-            // The tests quote the specification and each other, while their paths say exactly what they test.
+            // The tests quote the specification and each other, while their paths say exactly what
+            // they test.
             has_similar_sources: true,
-            sources_choose: true,
+            instances_depend_on_source: true,
             allows_many_failures: true,
             scoring: Some(Scoring::ByFeature),
             ..SuiteInfo::default()
@@ -101,7 +104,8 @@ impl SuiteKind for Arc<Test262Suite> {
         };
         let rules = WalkRules {
             extensions: vec![EXTENSION.into()],
-            // As in test262-harness, these files are imported by tests, and are none themselves.
+            // As in test262-harness, these files are imported by tests, and are not tests
+            // themselves.
             excluded_suffixes: vec!["_FIXTURE.js".into()],
             ..WalkRules::all_files()
         };
@@ -145,7 +149,8 @@ impl SuiteKind for Arc<Test262Suite> {
             self.place.join(TESTS).display(),
             test.name
         );
-        // The few tests that expect an error at run time are read whole, to see whether a seal holds for them.
+        // The few tests that expect a runtime error are read in full, to check whether they can
+        // bypass an error tag.
         let source;
         let (matter, text) = match self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
             Some((matter, texts)) if matter.runtime_error().is_none() => (matter, texts.as_bytes()),
@@ -161,10 +166,11 @@ impl SuiteKind for Arc<Test262Suite> {
         )))
     }
 
-    /// Returns the harness and the directories of the selected tests, which also contain their fixtures.
-    fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, Bound> {
+    /// Returns the harness and the directories of the selected tests, which also contain their
+    /// fixtures.
+    fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, LocalOnly> {
         if self.place.is_absolute() {
-            return Err(Bound::Suite(suite.to_owned()));
+            return Err(LocalOnly::Suite(suite.to_owned()));
         }
         let mut paths = vec![self.place.join("harness")];
         paths.extend(
@@ -174,14 +180,14 @@ impl SuiteKind for Arc<Test262Suite> {
         );
         let engines = vec![Engine {
             program: self.program.clone(),
-            probe: Some(EMPTY),
+            probe: Some(EMPTY_SCRIPT),
             is_main: true,
         }];
         Ok(Needs {
             paths,
             engines,
             native: false,
-            rest: false,
+            may_read_whole_tree: false,
         })
     }
 }

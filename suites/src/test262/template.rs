@@ -1,4 +1,4 @@
-//! Texts of host files with placeholders: `%{harness}`.
+//! Templates in host files, with placeholders such as `%{harness}`.
 
 use std::slice;
 
@@ -16,13 +16,13 @@ pub enum Piece {
     Text(String),
     /// The host's prelude.
     Prelude,
-    /// The directive in strict halves, nothing in others.
+    /// The `"use strict"` directive if the test runs in strict mode, and empty otherwise.
     Strict,
     /// The harness files that the test needs.
     Harness,
     /// The test's source.
     Test,
-    /// The statement that marks the end of a test which must prove that it got there; nothing for other tests.
+    /// The statement that prints the end mark, if the test needs one.
     Mark,
     /// The absolute path of the test's file, escaped for a double-quoted JavaScript string.
     Path,
@@ -31,21 +31,21 @@ pub enum Piece {
 }
 
 /// The placeholders of compiled files, for error messages.
-const PLACES: &str =
+const FILE_PLACEHOLDERS: &str =
     "%{prelude} %{strict} %{harness} %{test} %{mark}, each also as %{quoted-...}, %{quoted-path}";
 /// The placeholders of arguments, for error messages.
-const WORDS: &str = "%{compiled}, %{compiled-harness} and %{test}";
+const ARG_PLACEHOLDERS: &str = "%{compiled}, %{compiled-harness} and %{test}";
 /// The directive that makes a test strict (INTERPRETING.md, "Strict Mode").
 const DIRECTIVE: &str = "\"use strict\";\n";
 
-/// A mistake in a section of a host file that says how tests are run.
+/// An error in a host file section that defines how tests are run.
 #[derive(Debug, thiserror::Error)]
 pub enum GoalError {
     #[error("unclosed placeholder '%{{'")]
     Unclosed,
-    #[error("unknown placeholder '%{{{0}}}' (known: {PLACES})")]
+    #[error("unknown placeholder '%{{{0}}}' (known: {FILE_PLACEHOLDERS})")]
     Placeholder(String),
-    #[error("unknown placeholder in the argument '{0}' (known: {WORDS})")]
+    #[error("unknown placeholder in the argument '{0}' (known: {ARG_PLACEHOLDERS})")]
     Argument(String),
     #[error("an argument is {HARNESS}, but 'harness' is missing")]
     NoHarness,
@@ -58,15 +58,15 @@ pub enum GoalError {
     )]
     NoMark,
     #[error(
-        "'args' of [wpt] needs {COMPILED}, and may have %{{location}}, but no other placeholder"
+        "'args' of [wpt] needs {COMPILED}, and may contain %{{location}}, but no other placeholder"
     )]
     WptArguments,
 }
 
-/// Parses the text of a compiled file.
+/// Parses the template of a compiled file.
 ///
 /// # Errors
-/// An unknown placeholder, or one that is not closed.
+/// An unknown or unclosed placeholder.
 pub fn pieces(text: &str) -> Result<Vec<Piece>, GoalError> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -101,15 +101,15 @@ fn piece(name: &str) -> Option<Piece> {
     })
 }
 
-/// True if these pieces contain `wanted`, quoted or not.
+/// Returns whether these pieces contain `wanted`, quoted or not.
 pub fn has_piece(pieces: &[Piece], wanted: Piece) -> bool {
     pieces.contains(&wanted) || pieces.contains(&Piece::Quoted(Box::new(wanted)))
 }
 
-/// Returns the pieces of a script with the mark after the test, unless they have it elsewhere.
+/// Inserts the end mark after the test, unless the pieces already contain it.
 ///
 /// # Errors
-/// They have neither.
+/// The pieces contain neither the mark nor the test.
 pub fn with_mark(mut pieces: Vec<Piece>) -> Result<Vec<Piece>, GoalError> {
     if has_piece(&pieces, Piece::Mark) {
         return Ok(pieces);
@@ -124,8 +124,8 @@ pub fn with_mark(mut pieces: Vec<Piece>) -> Result<Vec<Piece>, GoalError> {
     Ok(pieces)
 }
 
-/// Parses an argument of a host file. `%{compiled}` and `%{compiled-harness}` must be the whole argument; `%{test}` may
-/// also be part of one.
+/// Parses an argument of a host file. `%{compiled}` and `%{compiled-harness}` must be the whole
+/// argument; `%{test}` may also be part of one.
 ///
 /// # Errors
 /// An unknown placeholder, or one that must be the whole argument.
@@ -156,21 +156,21 @@ pub fn argument(word: &str) -> Result<Arg, GoalError> {
 
 /// The values of the placeholders.
 #[derive(Clone, Copy, Debug)]
-pub struct Filling<'a> {
+pub struct Substitutions<'a> {
     /// The host's prelude.
     pub prelude: &'a str,
-    /// True for the strict half of a test.
+    /// Whether the test runs in strict mode.
     pub strict: bool,
     /// The harness files, as paths below the root.
     pub harness: &'a [String],
-    /// What is added to the harness and to the test.
+    /// The code to append to the harness and to the test.
     pub marks: Marks,
     /// The test's file, as a path below the root.
     pub test: &'a str,
 }
 
-impl Filling<'_> {
-    /// Returns the recipe of a test whose file, and the harness file before it, consist of these pieces.
+impl Substitutions<'_> {
+    /// Returns the recipe for a test from the pieces of its file and of its optional harness file.
     pub fn recipe(&self, file: &[Piece], harness: Option<&[Piece]>) -> Recipe {
         let harness = harness.map(|pieces| self.parts(pieces));
         Recipe {
@@ -212,7 +212,7 @@ impl Filling<'_> {
             Piece::Harness => {
                 for file in self.harness {
                     self.file(file, in_quotes, parts);
-                    // The last line of the file may lack its line end.
+                    // The file might not end in a newline, so add one.
                     self.add(&Piece::Text("\n".to_owned()), in_quotes, parts);
                 }
                 self.add(&Piece::Text(self.marks.after_harness()), in_quotes, parts);
@@ -234,8 +234,8 @@ impl Filling<'_> {
     }
 }
 
-/// Returns an argument with the path of this test.
-pub fn filled(arg: &Arg, test: &str) -> Arg {
+/// Substitutes the test's path into an argument.
+pub fn with_test_path(arg: &Arg, test: &str) -> Arg {
     match arg {
         Arg::Path(_) => Arg::Path(test.to_owned()),
         Arg::Embedded { before, after, .. } => Arg::Embedded {
@@ -253,8 +253,8 @@ mod tests {
 
     use super::*;
 
-    fn filling<'a>(strict: bool, harness: &'a [String]) -> Filling<'a> {
-        Filling {
+    fn substitutions<'a>(strict: bool, harness: &'a [String]) -> Substitutions<'a> {
+        Substitutions {
             prelude: "p();",
             strict,
             harness,
@@ -268,7 +268,7 @@ mod tests {
         let harness = ["harness/assert.js".to_owned()];
         let pieces = pieces("%{strict}%{prelude}\n%{harness}%{test}").unwrap();
         assert_eq!(
-            filling(true, &harness).parts(&pieces),
+            substitutions(true, &harness).parts(&pieces),
             [
                 Part::Text("\"use strict\";\np();\n".into()),
                 Part::File("harness/assert.js".into()),
@@ -277,7 +277,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            filling(false, &[]).parts(&pieces)[0],
+            substitutions(false, &[]).parts(&pieces)[0],
             Part::Text("p();\n".into())
         );
     }
@@ -289,7 +289,7 @@ mod tests {
                 .unwrap();
         let harness = ["h.js".to_owned()];
         assert_eq!(
-            filling(true, &harness).parts(&pieces),
+            substitutions(true, &harness).parts(&pieces),
             [
                 Part::Text("run(\"\\\"use strict\\\";\\n".into()),
                 Part::QuotedFile("h.js".into()),
@@ -305,11 +305,11 @@ mod tests {
     #[test]
     fn a_harness_reports_after_its_last_file() {
         let harness = ["h.js".to_owned()];
-        let filling = Filling {
+        let substitutions = Substitutions {
             marks: Marks::HarnessLoaded,
-            ..filling(false, &harness)
+            ..substitutions(false, &harness)
         };
-        let parts = filling.parts(&pieces("%{prelude}%{harness}%{test}").unwrap());
+        let parts = substitutions.parts(&pieces("%{prelude}%{harness}%{test}").unwrap());
         let report = Part::Text("\n;print(\"Test262:HarnessLoaded\");\n".into());
         assert_eq!(
             parts[1..],
@@ -319,7 +319,7 @@ mod tests {
                 Part::File("test/a.js".into())
             ]
         );
-        let quoted = filling.parts(&pieces("run(\"%{quoted-harness}\")").unwrap());
+        let quoted = substitutions.parts(&pieces("run(\"%{quoted-harness}\")").unwrap());
         assert_eq!(
             quoted[2],
             Part::Text("\\n;print(\\\"Test262:HarnessLoaded\\\");\\n\")".into())
@@ -349,11 +349,11 @@ mod tests {
         assert_eq!(argument("-m").unwrap(), Arg::Text("-m".into()));
         let module = argument("--module-file=%{test}").unwrap();
         assert_eq!(
-            filled(&module, "test/a.js").relative(),
+            with_test_path(&module, "test/a.js").relative(),
             "--module-file=test/a.js"
         );
         assert_eq!(
-            filled(&argument("%{test}").unwrap(), "t.js"),
+            with_test_path(&argument("%{test}").unwrap(), "t.js"),
             Arg::Path("t.js".into())
         );
     }

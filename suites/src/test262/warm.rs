@@ -1,4 +1,5 @@
-//! The section `[warm]` of a host: which tests can share a process, and the files that they get there.
+//! A host's `[warm]` section: which tests can share a process, and how their files are assembled
+//! for it.
 
 use serde::Deserialize;
 
@@ -7,9 +8,9 @@ use super::choice::is_below;
 use super::host::{Goal, GoalFile};
 use super::template::GoalError;
 
-/// Tests that mention any of these never run warm: hosts start threads or set flags of the engine for them, they
-/// compare the main realm with a new one, or they go on after their promise jobs.
-pub const OF_PROCESS: [&str; 9] = [
+/// Tests that mention any of these never run warm: they make hosts start threads or set engine
+/// flags, compare the main realm with a new one, or keep running after their promise jobs.
+pub const PROCESS_MARKERS: [&str; 9] = [
     "waitAsync",
     "createRealm",
     "$262.agent",
@@ -21,7 +22,7 @@ pub const OF_PROCESS: [&str; 9] = [
     "IsHTMLDDA",
 ];
 
-/// The section as it is written.
+/// The section as written in the host file.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct WarmFile {
@@ -43,7 +44,7 @@ pub struct WarmHost {
     module: Option<Goal>,
     /// Whether each test gets a new runtime, and not only a new realm, so that tests share no heap.
     pub has_new_runtime: bool,
-    /// The directories and tests that are known to end otherwise in a warm engine.
+    /// The directories and tests that are known to have a different outcome in a warm engine.
     cold: Vec<String>,
 }
 
@@ -64,12 +65,12 @@ impl WarmHost {
         })
     }
 
-    /// Whether the host says that the test with this name must run cold.
-    pub fn keeps_cold(&self, name: &str) -> bool {
+    /// Whether the host requires the test with this name to run cold.
+    pub fn requires_cold(&self, name: &str) -> bool {
         is_below(name, &self.cold)
     }
 
-    /// Returns how a test runs warm, or `None` if it needs a process of its own.
+    /// Returns how to run a test warm, or `None` if it needs a separate process.
     pub fn goal(&self, test: &TestSource, has_modules: bool) -> Option<&Goal> {
         if test.needs_process || test.matter.has_flag("raw") {
             return None;
@@ -77,7 +78,8 @@ impl WarmHost {
         if test.matter.has_flag("module") {
             return self.module.as_ref();
         }
-        // A shell without any modules loads none in a process of its own either.
+        // A script that imports needs a warm engine that can load modules. The exception is a host
+        // with no module support at all, where imports would not work in a separate process either.
         (!test.imports || self.module.is_some() || !has_modules).then_some(&self.script)
     }
 }

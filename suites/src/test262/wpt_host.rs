@@ -1,4 +1,4 @@
-//! The section `[wpt]` of a host: how the Web Platform Tests run on its shell.
+//! A host's `[wpt]` section: how to run the Web Platform Tests on its shell.
 
 use std::collections::BTreeMap;
 
@@ -15,16 +15,16 @@ const LOCATION: &str = "%{location}";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scope {
-    /// Any kind: `.any.js`.
+    /// Any global: `.any.js`.
     Any,
-    /// That of a page: `.window.js`.
+    /// A page's global: `.window.js`.
     Window,
-    /// That of a dedicated worker: `.worker.js`.
+    /// A dedicated worker's global: `.worker.js`.
     Worker,
 }
 
 impl Scope {
-    /// Returns the word in the names of its files.
+    /// Returns the scope's name as it appears in file names.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Any => "any",
@@ -34,17 +34,20 @@ impl Scope {
     }
 }
 
-/// How the Web Platform Tests run on a shell. The default fits one that runs a file and can print.
+/// How to run the Web Platform Tests on a shell. The default suits any shell that can run a file
+/// and print.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct WptHost {
     args: Vec<String>,
-    /// The files that can run besides `.any.js`.
+    /// The supported scopes besides `.any.js`.
     pub scopes: Vec<Scope>,
-    /// An expression of JavaScript: the object with the functions that the driver cannot find by itself.
+    /// A JavaScript expression for an object with the functions that the driver cannot find by
+    /// itself.
     pub functions: String,
-    /// The environment variables by which the runtime trusts the server's [certificate](flotilla_messages::service::CERTIFICATE).
-    /// Without any, tests that need TLS are skipped.
+    /// The environment variables that make the runtime trust the server's
+    /// [certificate](flotilla_messages::service::CERTIFICATE). If there are none, tests that need
+    /// TLS are skipped.
     pub tls_env: BTreeMap<String, String>,
 }
 
@@ -60,7 +63,7 @@ impl Default for WptHost {
 }
 
 impl WptHost {
-    /// Returns a copy of a section whose arguments can be used.
+    /// Validates the section's arguments, and returns a copy of the section.
     pub(super) fn checked(&self) -> Result<Self, GoalError> {
         let args = self.args("");
         let is_unknown = |arg: &Arg| matches!(arg, Arg::Text(text) if text.contains("%{"));

@@ -1,6 +1,6 @@
-//! Flags that contradict each other. A test is expected to fail if its flags contradict each other, its variant, the
-//! build or an extra flag, because V8's shell refuses such a command line (V8 13.8 `objects/testcase.py`,
-//! `expected_outcomes`).
+//! Detects contradictory flags. A test is expected to fail if its flags contradict each other, its
+//! variant, the build or an extra flag, because V8's shell rejects such a command line (V8 13.8
+//! `objects/testcase.py`, `expected_outcomes`).
 
 use std::borrow::Cow;
 
@@ -8,14 +8,14 @@ use super::dialect::Contradictions;
 use super::tables::{Tables, VARIANTS_FILE};
 use crate::kind::{TestFlags, Variant};
 
-/// Flags of a table that contradict a variant, a build or an extra flag.
+/// A table entry: the flags that contradict a variant, a build or an extra flag.
 #[derive(Clone, Debug)]
 struct RuleEntry {
     /// The table's entry, such as `INCOMPATIBLE_FLAGS_PER_VARIANT["stress"]`.
     rule: String,
-    /// The variant that the flags contradict, if the entry is about one.
+    /// The variant that the flags contradict, if any.
     variant: Option<String>,
-    /// The extra flag that the flags contradict, if the entry is about one.
+    /// The extra flag that the flags contradict, if any.
     with: Option<Flag>,
     flags: Vec<Flag>,
 }
@@ -24,15 +24,15 @@ struct RuleEntry {
 struct Flag {
     /// The flag as it is written in the table.
     text: String,
-    /// The flag in normal spelling, without the star at its end.
+    /// The normalised flag, without any trailing `*`.
     normal: String,
-    /// Whether a star at its end stands for any text.
+    /// Whether the flag had a trailing `*`, which matches any suffix.
     prefix: bool,
 }
 
-/// Returns a flag in normal spelling. V8's shell accepts `_` for `-`, and `--no-x` for `--nox`.
+/// Normalises the spelling of a flag. V8's shell accepts `_` for `-`, and `--no-x` for `--nox`.
 pub fn normalize(flag: &str) -> Cow<'_, str> {
-    // Most flags are in normal spelling already, and every test has dozens of flags.
+    // Avoid allocating: every test has dozens of flags, and most are already normalised.
     if flag.contains('_') || flag.contains("--no-") {
         Cow::Owned(flag.replace('_', "-").replace("--no-", "--no"))
     } else {
@@ -40,8 +40,8 @@ pub fn normalize(flag: &str) -> Cow<'_, str> {
     }
 }
 
-/// Whether one of two flags in normal spelling is the negation of the other. `--nobody` counts as the negation of
-/// `--body`, as in V8.
+/// Whether one normalised flag is the negation of the other. As in V8, `--nobody` is treated as the
+/// negation of `--body`.
 fn are_opposite(one: &str, other: &str) -> bool {
     let negates =
         |one: &str, other: &str| match (one.strip_prefix("--no"), other.strip_prefix("--")) {
@@ -62,31 +62,32 @@ impl Flag {
         }
     }
 
-    /// Returns the first of `flags`, which are in normal spelling, that this flag matches.
+    /// Returns the first of the normalised `flags` that this flag matches.
     fn find<'a>(&self, flags: &'a [Cow<'a, str>]) -> Option<&'a str> {
-        let means = |flag: &&Cow<'_, str>| {
+        let matches = |flag: &&Cow<'_, str>| {
             if self.prefix {
                 flag.starts_with(&self.normal)
             } else {
                 **flag == self.normal
             }
         };
-        flags.iter().find(means).map(|flag| &**flag)
+        flags.iter().find(matches).map(|flag| &**flag)
     }
 }
 
-/// The rules by which the flags of a test are contradictory.
+/// The rules that determine whether a test's flags are contradictory.
 #[derive(Clone, Debug)]
 pub struct Conflicts {
     rules: Contradictions,
     variants: Vec<Variant>,
-    /// In V8's order: entries about the variant, the build, the extra flags.
+    /// In V8's order: entries for the variant, then the build, then the extra flags.
     entries: Vec<RuleEntry>,
 }
 
 impl Conflicts {
-    /// Collects the rules that apply to a build. `holds` returns whether a status variable is true. If it returns `None`
-    /// because the build does not define the variable, no rule about the variable applies.
+    /// Collects the rules that apply to a build. `holds` returns whether a status variable is true.
+    /// If it returns `None` because the build does not define the variable, no rule about the
+    /// variable applies.
     pub fn new(
         tables: &Tables,
         rules: Contradictions,
@@ -128,23 +129,26 @@ impl Conflicts {
         }
     }
 
-    /// Returns why a test with these flags is expected to fail, if it is. `variant` is `None` before variants are applied.
+    /// Returns why a test with these flags is expected to fail, if it is. `variant` is `None`
+    /// before variants are applied.
     pub fn reason(&self, variant: Option<&str>, flags: TestFlags<'_>) -> Option<String> {
-        let extra = self.heeded(flags.extra);
-        // Until V8 13.1, the tables are checked against the test's own flags alone. Later they are checked against the whole
-        // command line, except that an extra flag is never checked against the other extra flags.
-        let all = self.heeded(if self.rules.whole_command {
+        let extra = self.relevant(flags.extra);
+        // Until V8 13.1, the tables are checked only against the test's flags. Later versions check
+        // the whole command line, except that an extra flag is never checked against the other
+        // extra flags.
+        let all = self.relevant(if self.rules.whole_command {
             flags.all
         } else {
             flags.file
         });
-        let without_extra = self.heeded(if self.rules.whole_command {
+        let without_extra = self.relevant(if self.rules.whole_command {
             flags.without_extra
         } else {
             flags.file
         });
 
-        // V8 goes through all entries and keeps the last reason that it finds, so the search runs backwards.
+        // V8 iterates over all entries and keeps the last reason that it finds, so search
+        // backwards.
         let by_tables = self.entries.iter().rev().find_map(|entry| {
             if entry.variant.is_some() && entry.variant.as_deref() != variant {
                 return None;
@@ -169,18 +173,19 @@ impl Conflicts {
         ))
     }
 
-    /// Returns the flags that count, in normal spelling. From V8 9.3 on, words that are not flags are dropped.
-    fn heeded<'a>(&self, flags: &'a [String]) -> Vec<Cow<'a, str>> {
+    /// Returns the flags that take part in the check, normalised. From V8 9.3 on, arguments that
+    /// are not flags are dropped.
+    fn relevant<'a>(&self, flags: &'a [String]) -> Vec<Cow<'a, str>> {
         let is_flag = |flag: &&String| !self.rules.negations || flag.starts_with("--");
-        let mut heeded: Vec<Cow<'_, str>> = flags
+        let mut relevant: Vec<Cow<'_, str>> = flags
             .iter()
             .filter(is_flag)
             .map(|flag| normalize(flag))
             .collect();
         if self.rules.whole_command {
-            leave_out_ignored(&mut heeded, self.rules);
+            remove_ignored(&mut relevant, self.rules);
         }
-        heeded
+        relevant
     }
 
     /// Returns the opposite of the last flag whose opposite is also given.
@@ -194,13 +199,13 @@ impl Conflicts {
             return None;
         }
         if !self.rules.whole_command {
-            // Before V8 13.2, negations are only looked for under a variant.
+            // Before V8 13.2, negations are checked only once a variant is applied.
             all.extend(extra);
             let variant = self
                 .variants
                 .iter()
                 .find(|known| Some(known.name.as_str()) == variant)?;
-            all.extend(self.heeded(&variant.flags));
+            all.extend(self.relevant(&variant.flags));
         }
         if self.rules.values_lack_negation {
             all.retain(|flag| !flag.contains('='));
@@ -208,15 +213,16 @@ impl Conflicts {
         let opposite = |flag: &Cow<'_, str>| all.iter().find(|other| are_opposite(flag, other));
         let found = all.iter().rev().find_map(opposite)?;
         Some(match found.strip_prefix("--no") {
-            // The function that V8 has for negations since then also spells them differently.
+            // The negation function in these versions of V8 also spells negations differently.
             Some(name) if self.rules.values_lack_negation => format!("--no-{name}"),
             _ => found.to_string(),
         })
     }
 }
 
-/// Removes the flags that V8's shell ignores when it checks for contradictions, because a flag switches the check off.
-fn leave_out_ignored(flags: &mut Vec<Cow<'_, str>>, rules: Contradictions) {
+/// Removes the flags that V8's shell ignores when checking for contradictions, because another flag
+/// disables the check.
+fn remove_ignored(flags: &mut Vec<Cow<'_, str>>, rules: Contradictions) {
     if rules.fuzzing_covers_all && flags.iter().any(|flag| flag == "--fuzzing") {
         flags.clear();
     }
@@ -487,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn what_switches_the_shells_own_check_off_is_heeded() {
+    fn flags_that_disable_the_shells_check_are_respected() {
         let found = |flags: &[&str]| why_in(V13_2, Some("x"), false, &[], flags).is_some();
         assert!(found(&["--y"]) && found(&["--a", "--no-a"]));
         assert!(!found(&["--fuzzing", "--y", "--a", "--no-a"]));

@@ -1,9 +1,12 @@
-//! V8's trees, from version 3.14 on, by the rules of their own runner `tools/run-tests.py`.
+//! Runs the tests of V8 trees from version 3.14 on, following the rules of the upstream runner,
+//! `tools/run-tests.py`.
 //!
-//! [`V8Tree::read`] is the way in. It detects the tree's version, whose rules are a [`dialect`]: plain data, and the only place
-//! where version numbers are compared. What a tree states itself takes precedence over its dialect: its [`tables`] of
-//! variants, groups and flags, and rules that can be recognised in the code of its runner ([`runner_source`]). From these and
-//! the [`build`] follow the facts of the run. The [`suites`] then find the tests and put their command lines together.
+//! [`V8Tree::read`] is the entry point. It detects the tree's version, whose rules form a
+//! [`dialect`]: plain data, and the only place where version numbers are compared. Whatever a tree
+//! defines itself takes precedence over its dialect: its [`tables`] of variants, groups and flags,
+//! and the rules that can be recognised in its runner's code ([`runner_source`]). These and the
+//! [`build`] determine the facts of the run. The [`suites`] then find the tests and assemble their
+//! command lines.
 
 mod build;
 mod conflict;

@@ -1,4 +1,4 @@
-"""Prints the tables of V8's runner as JSON, for newer_tables.rs. Runs in the root of a tree."""
+"""Prints the tables of V8's runner as JSON, for newer_tables.rs. Runs in the root of a checkout."""
 
 import sys
 
@@ -11,13 +11,13 @@ import json
 
 
 def names_in(module):
-  """Imports a module of the runner. One that the tree lacks has no names, so that the others still count."""
+  """Imports a module of the runner. A missing module is treated as empty, so that the others can still be read."""
   module = 'testrunner.' + module
   return vars(importlib.import_module(module)) if importlib.util.find_spec(module) else {}
 
 
 def literal(value):
-  """Returns a value as a ModuleValue of the Rust code. Objects that no literal stands for become None."""
+  """Converts a value to the Rust code's ModuleValue. Objects that have no literal form become None."""
   if isinstance(value, str):
     return {'Str': value}
   if isinstance(value, dict):

@@ -1,8 +1,9 @@
-//! The tables of a tree after V8 13.8, in which code may compute them.
+//! Reads the tables of trees after V8 13.8, where they may be computed by code.
 //!
-//! The tree's modules are imported by Python ([`SCRIPT`]). If that is not allowed or fails, their literals are read as
-//! text. Text cannot show what code does to a table, so all results are then doubtful. A table that cannot be had is never
-//! replaced by that of an older version: it is empty, and results are doubtful too.
+//! The tree's modules are imported with Python ([`SCRIPT`]). If that is not allowed or fails, their
+//! literals are parsed from the source instead. That misses any changes that code makes to a table,
+//! so all results are then flagged as possibly wrong. An unavailable table is never replaced with
+//! one from an older version: it is left empty, and results are flagged in the same way.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use serde::Deserialize;
 
 use super::dialect::Dialect;
 use super::runner_source;
-use super::runner_source::StatusWords;
+use super::runner_source::StatusVocabulary;
 use super::table_file::{LISTS, STRINGS, Shape, TableFile, VARIANTS};
 use super::tables::{
     BASE_RUNNER, BUILD_CONFIG, STANDARD_RUNNER, TableProblems, Tables, VARIANTS_FILE, in_order,
@@ -23,38 +24,38 @@ use crate::kit::options::Options;
 use crate::kit::owned;
 use crate::syntax::python::{Module, ModuleValue};
 
-/// Prints an [`Evaluated`].
+/// The script that imports the modules and prints an [`Evaluated`].
 const SCRIPT: PythonScript = PythonScript {
     purpose: "reads the tables of tools/testrunner",
     source: include_str!("newer_tables.py"),
     max_output: 16 << 20,
-    patience: 1,
+    timeout_factor: 1,
 };
 
-/// The files with tables.
+/// The files that define tables.
 const FILES: [&str; 4] = [VARIANTS_FILE, STANDARD_RUNNER, BASE_RUNNER, BUILD_CONFIG];
 
-/// What the script prints.
+/// The script's output.
 #[derive(Deserialize)]
 struct Evaluated {
     /// The constants of each of [`FILES`], by name.
     modules: BTreeMap<String, BTreeMap<String, ModuleValue>>,
-    /// The modes that are constants, by their labels. That of debug builds is made by code.
+    /// The build modes that are constants, by label. The debug mode is computed by code.
     modes: BTreeMap<String, ModeConfig>,
     factors: Option<Vec<(String, f64)>>,
-    status_words: Option<StatusWords>,
+    status_words: Option<StatusVocabulary>,
 }
 
-/// What a mode of builds adds to each test.
+/// What a build mode adds to each test.
 #[derive(Deserialize)]
 struct ModeConfig {
     flags: Vec<String>,
-    /// The factor of time limits.
+    /// The timeout factor.
     factor: f64,
 }
 
-/// Returns the tables of the tree. What goes wrong is in [`Tables::problems`], so that commands which need no table work
-/// in any tree.
+/// Returns the tree's tables. Problems are recorded in [`Tables::problems`] instead of failing, so
+/// that commands that need no tables work in any tree.
 pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
     let root = &options.root;
     let mut reader = TableReader::open(options);
@@ -74,7 +75,7 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
         ),
         per_extra_flag: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &LISTS),
         runner_flags: reader.runner_flags(options.v8.framework.as_str()),
-        // The flags of debug builds are in code since V8 11.1.
+        // Since V8 11.1, the flags of debug builds are computed by code, so use the dialect's.
         debug_flags: owned(dialect.debug_flags),
         slow_archs: reader.or_empty(BUILD_CONFIG, "SLOW_ARCHS", &STRINGS),
         quiet_variables: reader.optional_strings(BASE_RUNNER, "AI_AGENT_ENV_VARS"),
@@ -106,7 +107,7 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
         (factors.is_none(), BUILD_CONFIG, "SCALE_FACTOR"),
         (
             status_words.is_none(),
-            runner_source::STATUS_WORDS_FILE,
+            runner_source::STATUS_VOCABULARY_FILE,
             "the keywords of status files",
         ),
         (
@@ -129,23 +130,23 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
 }
 
 impl TableProblems {
-    /// Adds a problem that makes results doubtful.
+    /// Records a problem that may make results wrong.
     fn add(&mut self, message: String) {
-        // Tables that are made of one another fail for the same reason.
-        if !self.doubts.contains(&message) {
-            self.doubts.push(message);
+        // Tables that are derived from one another fail with the same message, so skip duplicates.
+        if !self.warnings.contains(&message) {
+            self.warnings.push(message);
         }
     }
 }
 
-/// Takes tables from the tree's modules, and notes what is amiss.
+/// Extracts tables from the tree's modules, and records any problems.
 #[derive(Default)]
 struct TableReader {
-    /// The modules by their files.
+    /// The modules, by file.
     modules: BTreeMap<String, Module>,
     modes: BTreeMap<String, ModeConfig>,
     factors: Option<Vec<(String, f64)>>,
-    status_words: Option<StatusWords>,
+    status_words: Option<StatusVocabulary>,
     problems: TableProblems,
 }
 
@@ -174,13 +175,13 @@ impl TableReader {
             status_words,
             ..Self::default()
         };
-        reader.problems.noise = output.other_line().map(|line| {
+        reader.problems.unexpected_output = output.other_line().map(|line| {
             format!("python3 printed more than the tables of tools/testrunner; ignored: {line}")
         });
         Ok(reader)
     }
 
-    /// Reads the files as text. `reason` says why Python has not evaluated them.
+    /// Parses the files without executing them. `reason` explains why Python did not evaluate them.
     fn from_text(root: &ReadRoot, reason: &str) -> Self {
         let mut reader = Self {
             factors: runner_source::factors(root),
@@ -202,7 +203,7 @@ impl TableReader {
         reader
     }
 
-    /// Returns a table, if need be without the effects of statements that were not understood.
+    /// Returns a table, ignoring the effects of unsupported statements if necessary.
     fn approximate<T>(&mut self, file: &str, name: &str, shape: &Shape<T>) -> Option<T> {
         let module = self.modules.get(file)?;
         match module.get(name) {
@@ -213,12 +214,13 @@ impl TableReader {
         let table = (shape.convert)(module.approximate(name)?);
         if table.is_none() {
             self.problems
-                .add(format!("{file}: {name} should be {}", shape.words));
+                .add(format!("{file}: {name} should be {}", shape.description));
         }
         table
     }
 
-    /// Returns a table only if all of it was understood: a part of it would make the run smaller.
+    /// Returns a table only if it was fully understood, because a partial table would silently run
+    /// fewer tests.
     fn exact<T>(&mut self, file: &str, name: &str, shape: &Shape<T>) -> Option<T> {
         let table = self.approximate(file, name, shape)?;
         self.modules.get(file)?.get(name).is_ok().then_some(table)
@@ -228,7 +230,7 @@ impl TableReader {
         self.approximate(file, name, shape).unwrap_or_default()
     }
 
-    /// Returns a list that a tree need not have.
+    /// Returns a list that a tree may omit.
     fn optional_strings(&self, file: &str, name: &str) -> Vec<String> {
         let value = self
             .modules
@@ -241,7 +243,7 @@ impl TableReader {
     fn variants(&mut self) -> Option<Vec<Variant>> {
         let all = self.approximate(VARIANTS_FILE, "ALL_VARIANT_FLAGS", &VARIANTS)?;
         let list = |name| self.optional_strings(VARIANTS_FILE, name);
-        // Code sorts this list, so only Python knows it.
+        // This list is sorted by code, so it is available only if Python evaluated the module.
         let order = list("ALL_VARIANTS");
         if order.is_empty() {
             return Some(in_order(

@@ -1,4 +1,4 @@
-"""Prints the tests that V8's own runner would run, for own_listing.rs: one line of JSON each.
+"""Prints the tests that V8's upstream runner would run, for own_listing.rs: one line of JSON each.
 
 usage, in the root of a tree of V8 9.8 or later: python3 own_listing.py LEFT-OUT,SUITES [run-tests.py's arguments]
 
@@ -31,7 +31,7 @@ if importlib.util.find_spec('requests') is None:
 from testrunner import standard_runner
 from testrunner.testproc import base
 
-# The attributes of V8's judges, by the words that `runner verify` has for them.
+# The attributes of V8's judges, with the names that `runner verify` uses for them.
 JUDGE = {
     'negative': 'inverted outcome',
     '_expected_fail': 'expected exit with an error',
@@ -48,7 +48,7 @@ def word(value):
 
 
 def judge_name(judge):
-  """Returns the module with the code that judges, such as `message`. In the module `base`, it is the class."""
+  """Returns the module that contains the judge, such as `message`, or the class name if that module is `base`."""
   method = getattr(judge, '_is_failure_output', None)
   if not method:
     return type(judge).__module__.replace('testrunner.outproc.', '')
@@ -69,12 +69,12 @@ def judge_facts(judge):
 
 
 def describe(test, context):
-  # The order matters: asking for the expected outcomes may make a test forget its marks.
+  # The order matters: querying the expected outcomes may clear a test's marks.
   facts = {'mark SLOW': test.is_slow, 'mark HEAVY': test.is_heavy}
   command = test.get_command(*context)
-  facts['time limit'] = float(command.timeout)
+  facts['timeout'] = float(command.timeout)
   facts['expected outcomes'] = sorted(test.expected_outcomes)
-  # A suite and a runner of different versions may not fit. Everything else about a test can still be compared.
+  # A suite and a runner from different versions may be incompatible. Everything else about a test can still be compared.
   try:
     judge = test.output_proc
     facts.update(judge_facts(judge))
@@ -102,7 +102,7 @@ class Passed(object):
 
 
 class Listing(base.TestProc):
-  """Takes the place of the processor that would run the tests."""
+  """Replaces the processor that would run the tests."""
 
   def __init__(self, first, *_, **__):
     super().__init__()
@@ -111,7 +111,7 @@ class Listing(base.TestProc):
     self._requirement = base.DROP_RESULT
 
   def next_test(self, test):
-    # Since V8 10.5, commands are made by a context, which is the processor's first argument.
+    # Since V8 10.5, commands are created by a context, which is the processor's first argument.
     context = [self.first] if inspect.signature(test.get_command).parameters else []
     ANSWERS.write('\nflotilla: %s\n' % json.dumps(describe(test, context)))
     self.waiting.append(test)

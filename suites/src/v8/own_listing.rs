@@ -1,4 +1,4 @@
-//! Asks V8's own runner which tests it would run with the options of a run.
+//! Queries V8's upstream runner for the tests that it would run with this run's options.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -15,11 +15,12 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/run-tests.py what it would run",
     source: include_str!("own_listing.py"),
     max_output: PythonScript::MAX_LISTING,
-    patience: 1,
+    timeout_factor: 1,
 };
 const RUNNER: &str = "tools/run-tests.py";
-/// The modules of `tools/testrunner` that decide on the tests of all suites. `local/variants.py` is read as tables.
-const DECIDING: [&str; 7] = [
+/// The modules of `tools/testrunner` that determine the tests of all suites. `local/variants.py` is
+/// read as tables instead.
+const CORE_MODULES: [&str; 7] = [
     "base_runner",
     "standard_runner",
     "build_config",
@@ -28,10 +29,11 @@ const DECIDING: [&str; 7] = [
     "objects/testcase",
     "testproc/variant",
 ];
-/// The most selectors that are passed on to the runner: the length of a command is limited.
+/// The maximum number of selectors to pass to the upstream runner, since the length of a command
+/// line is limited.
 const MAX_NAMED: usize = 100;
 
-/// Returns the question about the tests that these selectors select.
+/// Returns the query that lists the tests of these selectors.
 pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut args = options(run);
@@ -44,7 +46,8 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
         args.push(option("--shard-run", shard.run.to_string()));
         args.push(option("--shard-count", shard.count.to_string()));
     }
-    // The runner resolves groups itself, so that a wrong table of them shows.
+    // Let the upstream runner resolve groups itself, so that errors in our table of groups are
+    // detected.
     let typed = &run.options.tests;
     let groups: Vec<&String> = run
         .groups
@@ -75,8 +78,8 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     }
 }
 
-/// Returns the question about the suites of these selectors.
-pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
+/// Returns the query that lists the suites of these selectors.
+pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut selections = BTreeSet::new();
     for selector in selectors {
@@ -90,18 +93,19 @@ pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     let mut args = vec![OsString::new()];
     args.extend(options(run));
     args.extend(selections.into_iter().map(OsString::from));
-    // The usual limits are enough for the default suites in four variants.
+    // The default output limit and timeout suffice for the default suites in four variants. Scale
+    // them up for larger selections.
     let variants = run
         .variants
         .select(run.options.select.variants.as_deref(), &[]);
-    let mut patience = variants.map_or(1, |it| it.len().div_ceil(4));
+    let mut scale = variants.map_or(1, |it| it.len().div_ceil(4));
     if selectors.iter().any(|it| it.suite == "test262") {
-        patience *= 10;
+        scale *= 10;
     }
     RunnerQuery {
         script: PythonScript {
-            max_output: PythonScript::MAX_ANSWER.saturating_mul(patience),
-            patience: patience.try_into().unwrap_or(u32::MAX),
+            max_output: PythonScript::MAX_SMALL_LISTING.saturating_mul(scale),
+            timeout_factor: scale.try_into().unwrap_or(u32::MAX),
             ..SCRIPT
         },
         args,
@@ -109,7 +113,8 @@ pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     }
 }
 
-/// Returns what is known of V8's code, if the suite with this `testcfg.py` has a runner that could be asked.
+/// Returns the known versions of V8's code, if the suite with this `testcfg.py` has an upstream
+/// runner that can be queried.
 fn known_code(tree: &V8Tree, config: &Path) -> Option<KnownCode> {
     let runner = tree.run.root().join("tools/testrunner/standard_runner.py");
     if !runner.is_file() || !config.is_file() || tree.detected.needs_python2() {
@@ -121,30 +126,33 @@ fn known_code(tree: &V8Tree, config: &Path) -> Option<KnownCode> {
     })
 }
 
-/// Returns a module that judges the output of a suite's tests and is not known, if there is one.
+/// Returns the path of a module that judges the output of a suite's tests and matches no known
+/// version, if any.
 pub fn unknown_judging(tree: &V8Tree, suite: &str, config: &Path) -> Option<String> {
     let root = tree.run.root();
     let known = known_code(tree, config)?;
-    // A suite's own judge is named after it.
+    // A suite-specific judge is named after the suite.
     ["base", suite].into_iter().find_map(|module| {
         let name = format!("outproc/{module}");
         let file = format!("tools/testrunner/{name}.py");
-        (root.join(&file).is_file() && !known.has_ever(&name, root, &[&file])).then_some(file)
+        (root.join(&file).is_file() && !known.matches_any_version(&name, root, &[&file]))
+            .then_some(file)
     })
 }
 
-/// Returns the Python that decides on the tests of a suite and is not known in full, if there is any that can be asked.
+/// Returns the path of any unknown Python code that determines a suite's tests, if the upstream
+/// runner can be queried instead.
 pub fn unknown_code(tree: &V8Tree, suite: &str, config: &Path) -> Option<PathBuf> {
     let root = tree.run.root();
     let known = known_code(tree, config)?;
     if !known.has(suite, root, &[config]) {
         return Some(tree.run.relative(config).into());
     }
-    let files = DECIDING.map(|name| format!("tools/testrunner/{name}.py"));
+    let files = CORE_MODULES.map(|name| format!("tools/testrunner/{name}.py"));
     (!known.has("testrunner", root, &files)).then(|| "tools/testrunner".into())
 }
 
-/// Returns the options of V8's runner that give tests the commands and the expectations which they have in a run.
+/// Returns the options that make V8's runner use the same commands and expectations as this run.
 fn options(run: &RunFacts) -> Vec<OsString> {
     let options = &run.options;
     let mut args = vec![
@@ -205,7 +213,8 @@ fn options(run: &RunFacts) -> Vec<OsString> {
     args
 }
 
-/// Returns the argument by which V8's runner selects the same tests as a selector; `None` if it has no such form.
+/// Returns the argument that makes V8's runner select the same tests as a selector, or `None` if
+/// there is no equivalent.
 fn selection(selector: &Selector) -> Option<String> {
     let suite = &selector.suite;
     match &selector.pattern {

@@ -13,14 +13,14 @@ use super::dialect::{Dialect, Layout, Property};
 use crate::kit::options::Options;
 use crate::kit::{host_arch, owned};
 
-/// The program that turns addresses into names. It is passed only if the tree has it: given a path that does not exist,
-/// sanitizers would not look for another symbolizer.
+/// The program that symbolises addresses. It is passed only if it exists in the tree: given a
+/// nonexistent path, sanitizers would not look for another symbolizer.
 pub const SYMBOLIZER: &str = "third_party/llvm-build/Release+Asserts/bin/llvm-symbolizer";
-/// The suppressions of data races that V8 knows of.
+/// The suppressions for V8's known data races.
 const TSAN_SUPPRESSIONS: &str = "tools/sanitizers/tsan_suppressions.txt";
 
-/// Returns the environment variables for the tests of a build. The value from the caller's own environment is appended
-/// last, where it takes precedence.
+/// Returns the environment variables for a build's tests. Any value from the caller's environment
+/// is appended last, so that it takes precedence.
 pub fn environment(
     build: &V8Build,
     options: &Options,
@@ -51,8 +51,9 @@ pub fn environment(
         if build.has(Property::ComponentBuild) {
             words.extend(owned(dialect.asan_options_of_components));
         }
-        // LeakSanitizer cannot work beside the watchpoints of that API, which use ptrace.
-        let may_leak = dialect.corruption_api_leaks && build.is("memory_corruption_api");
+        // LeakSanitizer is incompatible with the memory corruption API's watchpoints, which use
+        // ptrace.
+        let may_leak = dialect.corruption_api_disables_lsan && build.is("memory_corruption_api");
         if !is_classic {
             words.push(format!(
                 "detect_leaks={}",
@@ -60,7 +61,7 @@ pub fn environment(
             ));
         }
         if !is_classic && system == System::Windows {
-            // V8 switches this check off there (crbug.com/967663).
+            // V8 disables this check on Windows (crbug.com/967663).
             words.push("detect_stack_use_after_return=0".into());
         }
     }
@@ -103,8 +104,8 @@ pub fn environment(
     environment
 }
 
-/// Returns what becomes of the value that V8's own runner gives to the variable of a sanitizer: it names only files that
-/// exist, by relative paths, and ends with the caller's options.
+/// Adapts the value that the upstream runner sets for a sanitizer variable: makes paths relative,
+/// drops references to missing files, and appends the caller's options.
 pub fn adapted_sanitizer_options(variable: &str, theirs: &str, options: &Options) -> String {
     let root = &options.root;
     let relative = theirs.replace(&format!("={}/", root.display()), "=");
@@ -121,7 +122,7 @@ fn separator(variable: &str) -> &'static str {
     if variable == "TSAN_OPTIONS" { " " } else { ":" }
 }
 
-/// Returns the option that names the tree's symbolizer, if the tree has one.
+/// Returns the option that points to the tree's symbolizer, if it exists.
 fn symbolizer(
     build: &V8Build,
     options: &Options,
@@ -139,7 +140,7 @@ fn symbolizer(
     is_there.then(|| format!("external_symbolizer_path={}", path.display()))
 }
 
-/// Formats a path for a sanitizer: a path with characters that separate options is quoted.
+/// Formats a path for a sanitizer, quoting it if it contains option separators.
 fn quoted(path: &Path) -> String {
     let text = path.to_string_lossy();
     if text.contains([':', ' ', ',']) {
@@ -171,7 +172,7 @@ mod tests {
         }
         let mut options = Options {
             root: root.path().into(),
-            v8: V8Options::made_with(with),
+            v8: V8Options::with_build_flags(with),
             ..Options::default()
         };
         change(&mut options);
@@ -184,7 +185,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let options = Options {
             root: root.path().into(),
-            v8: V8Options::made_with(&["asan"]),
+            v8: V8Options::with_build_flags(&["asan"]),
             ..Options::default()
         };
         let build = V8Build::read(&options, &V9_2, false).unwrap();

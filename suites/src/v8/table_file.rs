@@ -1,4 +1,4 @@
-//! A Python file of a tree, and the shapes of its tables.
+//! Reads tables of an expected shape from a tree's Python files.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,33 +9,33 @@ use crate::kind::{Lists, Variant};
 use crate::kit::error::{OpenError, ReadError};
 use crate::syntax::python::{Diagnostic, Module, ModuleValue};
 
-/// A shape that tables have, and how such a table is read.
+/// The expected shape of a table, and how to convert it.
 pub(super) struct Shape<T> {
-    /// The shape in words, which read well after "should be".
-    pub(super) words: &'static str,
+    /// A description of the shape that completes "should be ...".
+    pub(super) description: &'static str,
     /// Converts a value; `None` if it has another shape.
     pub(super) convert: fn(&ModuleValue) -> Option<T>,
 }
 
 /// A list of strings.
 pub(super) const STRINGS: Shape<Vec<String>> = Shape {
-    words: "a list of strings",
+    description: "a list of strings",
     convert: ModuleValue::strings,
 };
-/// Lists of strings by name. V8 9.3 has a list within a list of flags; its elements are inserted in its place.
+/// Lists of strings by name. V8 9.3 has a nested list in a list of flags, which is flattened.
 pub(super) const LISTS: Shape<Lists> = Shape {
-    words: "a dictionary from names to lists of strings",
+    description: "a dictionary from names to lists of strings",
     convert: |value| value.entries(flat),
 };
 /// The flags of variants.
 pub(super) const VARIANTS: Shape<Vec<Variant>> = Shape {
-    words: "a dictionary from variants to lists of flags",
+    description: "a dictionary from variants to lists of flags",
     convert: variants,
 };
 
 /// `VARIANT_FLAGS` of trees before 2015: flags by name; in 2012, lists of flags without names.
 pub(super) const CLASSIC_VARIANTS: Shape<Vec<Variant>> = Shape {
-    words: "a dictionary from variants to lists of flags, or a list of lists of flags",
+    description: "a dictionary from variants to lists of flags, or a list of lists of flags",
     convert: classic_variants,
 };
 
@@ -54,7 +54,7 @@ impl TableFile {
     pub(super) fn open(root: &ReadRoot, name: &str) -> Result<Self, OpenError> {
         let path = root.join(name);
         let (module, exists) = match root.read(&path) {
-            // Messages name the file relative to the root, as people in the tree do.
+            // Messages show the file's path relative to the root, which is how users refer to it.
             Ok(bytes) => (
                 Module::read(Path::new(name), &String::from_utf8_lossy(&bytes))?,
                 true,
@@ -72,7 +72,7 @@ impl TableFile {
     /// Returns the table of this name, if the file has one.
     ///
     /// # Errors
-    /// A value that is not a literal, or has another shape.
+    /// The value is not a literal, or has the wrong shape.
     pub(super) fn table<T>(
         &self,
         name: &'static str,
@@ -84,7 +84,7 @@ impl TableFile {
         let table = (shape.convert)(value).ok_or_else(|| OpenError::Table {
             file: self.path.clone(),
             name,
-            expected: shape.words,
+            expected: shape.description,
         })?;
         Ok(Some(table))
     }
@@ -98,8 +98,8 @@ impl TableFile {
     }
 }
 
-/// Converts ALL_VARIANT_FLAGS and similar tables. Until V8 14, each variant has a list of lists of flags, of which the
-/// first counts.
+/// Converts ALL_VARIANT_FLAGS and similar tables. Until V8 14, each variant has a list of flag
+/// lists, of which only the first is used.
 fn variants(value: &ModuleValue) -> Option<Vec<Variant>> {
     let first_flags = |flags: &ModuleValue| {
         flags
@@ -109,7 +109,8 @@ fn variants(value: &ModuleValue) -> Option<Vec<Variant>> {
     value.entries(first_flags).map(into_variants)
 }
 
-/// Reads [`CLASSIC_VARIANTS`]. The variants in a list have no names, so each is named after its first flag.
+/// Reads [`CLASSIC_VARIANTS`]. The variants in a list have no names, so each is named after its
+/// first flag.
 fn classic_variants(value: &ModuleValue) -> Option<Vec<Variant>> {
     let Some(lists) = value.items() else {
         return value.entries(ModuleValue::strings).map(into_variants);

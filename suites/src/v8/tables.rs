@@ -1,13 +1,13 @@
 //! The tables of a tree: variants, aliases, groups, incompatible flags.
 //!
-//! They are read from the tree's own `tools/testrunner`. Up to V8 13.8 they are literals, and missing ones come from the
-//! dialect. For later trees, see `newer_tables`.
+//! The tables are read from the tree's `tools/testrunner`. Up to V8 13.8 they are literals, and the
+//! dialect supplies any missing ones. For later trees, see `newer_tables`.
 
 use flotilla_os::ReadRoot;
 
 use super::dialect::{Dialect, Layout, Part};
 use super::runner_source;
-use super::runner_source::StatusWords;
+use super::runner_source::StatusVocabulary;
 use super::table_file::{CLASSIC_VARIANTS, Shape, TableFile, VARIANTS};
 use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
@@ -18,7 +18,8 @@ use crate::syntax::python::ModuleValue;
 /// The tables of variants, groups and flags of a tree.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tables {
-    /// All variants in the order they run: slow ones first, `default` last, otherwise in source order.
+    /// All variants in the order they run: slow ones first, `default` last, otherwise in source
+    /// order.
     pub variants: Vec<Variant>,
     /// The variants whose flags are different for tests marked FAST_VARIANTS, with these flags.
     pub fast: Vec<Variant>,
@@ -36,38 +37,39 @@ pub struct Tables {
     pub gc_stress_flags: Vec<String>,
     /// The flags of `--random-gc-stress`.
     pub random_gc_stress_flags: Vec<String>,
-    /// The runner's own flags.
+    /// The flags that the runner adds to every test.
     pub runner_flags: Vec<String>,
     /// Flags of debug builds.
     pub debug_flags: Vec<String>,
     /// Flags of release builds.
     pub release_flags: Vec<String>,
-    /// The factor of time limits in the build's mode, if Python has evaluated it.
+    /// The timeout factor for the build's mode, if Python evaluated it.
     pub mode_factor: Option<f64>,
-    /// Architectures whose tests get more time.
+    /// Architectures with extended timeouts.
     pub slow_archs: Vec<String>,
-    /// Factors of time limits, by the status variable that is true for a build.
+    /// Timeout factors, by the status variable that is true for a build.
     pub factors: Vec<(String, f64)>,
-    /// The words and constants of status files, if the tree's runner lists them.
-    pub status_words: Option<StatusWords>,
-    /// Status variables that are false, whatever the build.
+    /// The keywords and constants of status files, if the upstream runner lists them.
+    pub status_words: Option<StatusVocabulary>,
+    /// Status variables that are always false.
     pub false_variables: Vec<String>,
     /// The order of a command line's parts.
     pub order: Vec<Part>,
     /// Environment variables that make a run quiet (V8 15.6: AI_AGENT_ENV_VARS).
     pub quiet_variables: Vec<String>,
-    /// What is amiss with the tables. Only trees after V8 13.8 have such problems: in others they are errors.
+    /// Problems with the tables. Only trees after V8 13.8 have any: in older trees they are errors.
     pub problems: TableProblems,
 }
 
-/// What is amiss with the tables of a tree after V8 13.8.
+/// Problems with the tables of a tree after V8 13.8.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TableProblems {
-    /// Why the tests' flags or expectations may be wrong: one message for each problem, with its place.
-    pub doubts: Vec<String>,
-    /// A warning about what Python has printed besides the tables.
-    pub noise: Option<String>,
-    /// Whether it is unknown which variants or suites are to run.
+    /// Why the tests' flags or expectations may be wrong: one message per problem, with its
+    /// location.
+    pub warnings: Vec<String>,
+    /// A warning about unexpected output from Python besides the tables.
+    pub unexpected_output: Option<String>,
+    /// Whether the variants or suites to run could not be determined.
     pub is_fatal: bool,
 }
 
@@ -77,7 +79,8 @@ pub const VARIANTS_FILE: &str = "tools/testrunner/local/variants.py";
 pub(super) const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
 /// The file with the groups of suites, from 2017 on.
 pub(super) const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
-/// The value in every version of V8 that has this table (since 2018).
+/// The flags of `--random-gc-stress`, which are the same in every version of V8 that has this table
+/// (since 2018).
 const RANDOM_GC_STRESS_FLAGS: &[&str] =
     &["--random-gc-interval=5000", "--stress-compaction-random"];
 /// Where V8 10 keeps the tables that depend on the build.
@@ -96,7 +99,7 @@ impl Tables {
             fast: self.fast.clone(),
             aliases: self.aliases.clone(),
             file: VARIANTS_FILE,
-            doubts: self.problems.doubts.clone(),
+            warnings: self.problems.warnings.clone(),
             are_unknown: self.problems.is_fatal,
         }
     }
@@ -167,8 +170,8 @@ impl Tables {
         })
     }
 
-    /// Reads the tables of a tree of V8 3 to 6.5. They are in `run-tests.py`. Variants are in `testsuite.py` from 2014
-    /// on, and in `variants.py` from 2016 on.
+    /// Reads the tables of a tree of V8 3 to 6.5. They are in `run-tests.py`. Variants are in
+    /// `testsuite.py` from 2014 on, and in `variants.py` from 2016 on.
     fn read_classic(root: &ReadRoot, dialect: &Dialect) -> Result<Self, OpenError> {
         let variants = match TableFile::open(root, VARIANTS_FILE)? {
             own if own.exists => own,
@@ -180,8 +183,8 @@ impl Tables {
             _ => TableFile::open(root, RUN_TESTS)?,
         };
 
-        // Each table has moved or changed its form several times in these years. The newest place
-        // is tried first, then the older ones, and last the dialect.
+        // Each table moved or changed its form several times in those years. Try the newest
+        // location first, then the older ones, and finally the dialect.
         let all = match variants.table("ALL_VARIANT_FLAGS", &VARIANTS)? {
             Some(all) => all,
             None => match variants.table("VARIANT_FLAGS", &CLASSIC_VARIANTS)? {
@@ -227,7 +230,8 @@ impl Tables {
             .strings("DEFAULT_TESTS")?
             .map(|suites| vec![("default".into(), suites)]);
         Ok(Self {
-            // In 2015 this table was computed by code, and its flags were the same as those of the variants.
+            // In 2015 this table was computed by code and cannot be read. Ignoring the error is
+            // safe, because its flags were the same as those of the variants.
             fast: variants
                 .table("FAST_VARIANT_FLAGS", &VARIANTS)
                 .ok()
@@ -263,7 +267,7 @@ pub fn feature_flags(
     dialect: &Dialect,
 ) -> Result<Vec<(String, String)>, OpenError> {
     const SHAPE: Shape<Vec<(String, String)>> = Shape {
-        words: "a dictionary from features to flags",
+        description: "a dictionary from features to flags",
         convert: |value| value.entries(ModuleValue::string),
     };
     let own = TableFile::open(suite_root, "testcfg.py")?.table("FEATURE_FLAGS", &SHAPE)?;
@@ -280,8 +284,8 @@ pub fn skipped_features(suite_root: &ReadRoot) -> Result<Vec<String>, OpenError>
         .unwrap_or_default())
 }
 
-/// Returns the runner's own flags: until V8 13.2 `EXTRA_DEFAULT_FLAGS`, from then on those of the framework. A runner
-/// with neither table has no flags.
+/// Returns the flags that the runner adds to every test: `EXTRA_DEFAULT_FLAGS` until V8 13.2, and
+/// the framework's flags from then on. A runner with neither table adds no flags.
 fn runner_flags(
     standard: &TableFile,
     base: &TableFile,
@@ -340,7 +344,7 @@ pub(super) fn in_order(
     variants
 }
 
-/// Returns the list that the tree has, or else that of its dialect.
+/// Returns the tree's list, falling back to the dialect's.
 fn or(found: Option<Vec<String>>, fallback: &[&str]) -> Vec<String> {
     found.unwrap_or_else(|| owned(fallback))
 }

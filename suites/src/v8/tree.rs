@@ -1,4 +1,5 @@
-//! The layout of a checkout of V8: its version, its build and its tables, and the facts of a run that follow from them.
+//! The layout of a V8 checkout: its version, build and tables, and the facts of a run that are
+//! derived from them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,13 +14,13 @@ use super::tables::Tables;
 use super::{newer_tables, own_listing, sanitizers};
 use crate::files::select::Selector;
 use crate::kind::{Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TreeRules};
-use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::error::{OpenError, UpstreamRunnerError};
 use crate::kit::options::Options;
 use crate::kit::{on_path, owned};
 
 /// The shell that the built-in shell stands in for.
 pub const D8: &str = "d8";
-/// The interpreter of Python tests, found in PATH.
+/// The interpreter for Python tests, looked up in PATH.
 pub const PYTHON: &str = "python3";
 
 /// Returns whether a directory is a checkout of V8, even without any of its suites.
@@ -27,7 +28,7 @@ pub fn is_root(root: &Path) -> bool {
     root.join("tools/testrunner").is_dir() || root.join("include/v8-version.h").is_file()
 }
 
-/// Returns whether a directory has the files of one of V8's suites.
+/// Returns whether a directory contains the files of a V8 suite.
 pub fn is_suite(dir: &Path, name: &str) -> bool {
     dir.join(format!("{name}.status")).is_file() || dir.join("testcfg.py").is_file()
 }
@@ -35,7 +36,7 @@ pub fn is_suite(dir: &Path, name: &str) -> bool {
 /// A V8 tree with its build, read for one run.
 #[derive(Debug)]
 pub struct V8Tree {
-    /// The facts that all layouts have.
+    /// The facts common to all layouts.
     pub run: Arc<RunFacts>,
     pub(super) detected: Detected,
     pub(super) build: V8Build,
@@ -44,7 +45,7 @@ pub struct V8Tree {
     pub(super) mode_flags: Vec<String>,
     /// Flags after the extra flags, for the tests that d8 runs.
     pub(super) extra_d8_flags: Vec<String>,
-    /// The flags that contradict each other.
+    /// The rules for contradictory flags.
     pub conflicts: Conflicts,
 }
 
@@ -57,7 +58,7 @@ impl V8Tree {
         let root = &options.root;
         let has_runner =
             root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
-        // Without a runner in the tree, the build's configuration may show the version.
+        // Without a runner in the tree, the build's configuration may reveal the version.
         let config = if has_runner {
             None
         } else {
@@ -111,7 +112,7 @@ impl V8Tree {
         &self.detected.dialect
     }
 
-    /// Returns the program that a shell's name stands for.
+    /// Resolves a shell's name to a program.
     pub(super) fn program(&self, shell: &str) -> Program {
         if shell == PYTHON {
             Program::Shell(Arg::Text(on_path(System::HOST.python())))
@@ -120,7 +121,7 @@ impl V8Tree {
         }
     }
 
-    /// Returns the program of `shell` if it has not been built.
+    /// Returns details of the program for `shell` if it has not been built.
     pub(super) fn missing(&self, suite: &str, shell: &str) -> Option<Missing> {
         let Program::Shell(path) = self.run.program(shell) else {
             return None;
@@ -133,7 +134,7 @@ impl V8Tree {
             suite: suite.to_owned(),
             program: path.relative(),
             target: shell.to_owned(),
-            dir: self.run.build_place(),
+            dir: self.run.relative_build_dir(),
         })
     }
 
@@ -141,23 +142,24 @@ impl V8Tree {
     pub fn warnings(&self) -> Vec<String> {
         let options = &self.run.options;
         let mut warnings = Vec::from_iter(self.detected.warning());
-        let mut unheeded = options.v8.build.names();
-        unheeded.retain(|with| !self.build.was_made_with(with));
-        if !unheeded.is_empty() && self.build.config.is_some() {
-            let names = unheeded.join(", ");
+        let mut ignored = options.v8.build.names();
+        ignored.retain(|with| !self.build.has_build_option(with));
+        if !ignored.is_empty() && self.build.config.is_some() {
+            let names = ignored.join(", ");
             warnings.push(format!(
                 "ignored, because the build has a v8_build_config.json: {names}"
             ));
         }
-        warnings.extend(self.tables.problems.noise.clone());
+        warnings.extend(self.tables.problems.unexpected_output.clone());
         warnings
     }
 
-    /// Returns what was not understood in a tree that is newer than the known versions.
+    /// Returns messages about anything unrecognised in a tree that is newer than the known
+    /// versions.
     ///
     /// # Errors
-    /// The build does not fit the tree, so that no test can be planned.
-    pub fn doubts(&self) -> Result<Vec<String>, OpenError> {
+    /// The build does not match the tree, so no test can be planned.
+    pub fn not_understood(&self) -> Result<Vec<String>, OpenError> {
         let missing_keys = check_keys(
             &self.build,
             &self.tables,
@@ -165,14 +167,15 @@ impl V8Tree {
             &self.detected,
         )?;
         Ok([
-            self.tables.problems.doubts.as_slice(),
-            &self.detected.doubts,
+            self.tables.problems.warnings.as_slice(),
+            &self.detected.warnings,
             &missing_keys,
         ]
         .concat())
     }
 
-    /// Returns why a suite that the tree lists in the group `default` is not in it for this build.
+    /// Returns why a suite that the tree lists in the `default` group is excluded from it for this
+    /// build.
     pub fn why_not_by_default(&self, suite: &str) -> Option<&'static str> {
         let (_, written) = self
             .tables
@@ -186,24 +189,24 @@ impl V8Tree {
             .then_some("the build has no i18n")
     }
 
-    /// Returns the question that makes `tools/run-tests.py` list the selected tests.
-    pub fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+    /// Returns the query that makes `tools/run-tests.py` list the selected tests.
+    pub fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, UpstreamRunnerError> {
         if self.detected.needs_python2() {
-            return Err(OwnRunnerError::Python2);
+            return Err(UpstreamRunnerError::Python2);
         }
         Ok(own_listing::query(self, selectors))
     }
 
-    /// Returns the question whose answer takes the place of our own reading of some suites.
-    pub fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+    /// Returns the query whose result replaces our own listing of the suites of `selectors`.
+    pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
         if self.build.config.is_none() {
-            return Err("that takes a build");
+            return Err("that requires a build");
         }
-        Ok(own_listing::question(self, selectors))
+        Ok(own_listing::listing_query(self, selectors))
     }
 }
 
-/// Returns the version whose rules apply, unless the tree has no sign of V8 but the form of its suites.
+/// Returns the version whose rules apply, or `None` if only the layout of the suites suggests V8.
 fn version(detected: &Detected, rules: &TreeRules) -> Option<String> {
     if !detected.assumed {
         return Some(detected.to_string());
@@ -215,7 +218,8 @@ fn version(detected: &Detected, rules: &TreeRules) -> Option<String> {
 /// Returns the rules of a version that matter for planning a run.
 fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
     let dialect = &detected.dialect;
-    // A tree without any sign of V8, such as the demo, is read by V8's rules but does not follow its habits.
+    // A tree without any sign of V8, such as the demo, is read by V8's rules but does not adopt its
+    // conventions for seeds, flaky tests and timeouts.
     let is_v8 = has_runner || detected.version.is_some() || build.config.is_some();
     let mut conventions = Conventions::empty();
     conventions.set(Conventions::PASSES_SEED, dialect.passes_seed);
@@ -249,7 +253,7 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
     }
 }
 
-/// Works out what a build means for all tests of a run.
+/// Derives the settings that a build implies for all tests of a run.
 fn effects(
     options: &Options,
     detected: &Detected,
@@ -261,7 +265,7 @@ fn effects(
     let is_predictable = build.has(Property::Predictable);
     let is_too_slow_for_variants = match dialect.layout {
         Layout::Configured => build.has(Property::Msan),
-        // In V8 3 to 5, builds with sanitizers still run in variants that were named.
+        // In V8 3 to 5, builds with sanitizers still run explicitly selected variants.
         Layout::PerMode => {
             (build.has(Property::Msan) || build.has(Property::Tsan))
                 && matches!(
@@ -334,13 +338,13 @@ fn extra_flags(
     Ok(flags)
 }
 
-/// Returns the product of the factors for time limits that all tests of a build share.
+/// Returns the product of the timeout factors that apply to all tests of a build.
 fn timeout_factor(build: &V8Build, tables: &Tables, dialect: &Dialect) -> f64 {
     let timeouts = &dialect.timeouts;
     let mut product = timeouts.always
         * tables
             .mode_factor
-            .unwrap_or(build.mode.patience(timeouts.debug));
+            .unwrap_or(build.mode.timeout_factor(timeouts.debug));
     if tables.slow_archs.contains(&build.arch) {
         product *= timeouts.slow_arch;
     }

@@ -1,4 +1,5 @@
-//! The test cases of WPT: one file for the runtime, with the driver, the harness and all scripts of a test.
+//! Builds WPT test cases. Each is a single file for the runtime that contains the driver, the
+//! harness and all of a test's scripts.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,23 +17,23 @@ use super::needs::{self, Need, SECURE_VARIANT, WEBSOCKETS, is_template};
 use super::server::{self, NO_PROXY, Server};
 use super::suite::WptSuite;
 use crate::files::read;
-use crate::kind::{CaseContext, PreparedTest, SkippedByHost, TestError};
+use crate::kind::{CaseContext, PreparedTest, SourceSkip, TestError};
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
 use crate::test262::Scope;
 
-/// The driver: a function of the host's functions and of the plan of a test.
+/// The driver: a JavaScript function that takes the host's functions and a test's plan.
 const DRIVER: &str = include_str!("../../../conf/hosts/wpt.js");
-/// The time limit in seconds, and its factor for `timeout=long`, as in testharness.js.
+/// The timeout in seconds, and its factor for `timeout=long`, as in testharness.js.
 const TIMEOUT: f64 = 10.0;
 const LONG_FACTOR: f64 = 6.0;
-/// The one URL that WPT's server answers with another file.
+/// The only URL that WPT's server redirects to another file.
 const ALIAS: (&str, &str) = (
     "resources/WebIDLParser.js",
     "resources/webidl2/lib/webidl2.js",
 );
 
-/// The test by which a runtime shows that it can run any.
+/// A trivial test that shows whether a runtime can run tests at all.
 const SMOKE_TEST: &str = "test(function () {}, 'smoke test');";
 
 /// A script of a test, or the test itself.
@@ -40,36 +41,38 @@ const SMOKE_TEST: &str = "test(function () {}, 'smoke test');";
 struct Script {
     /// The file, below the checkout.
     path: String,
-    /// The URL from which it must be fetched, if the server fills in its templates.
+    /// The URL to fetch the script from, if the server must fill in its templates.
     served: Option<String>,
 }
 
-/// A test whose source was read.
+/// A test whose source has been read.
 #[derive(Debug)]
 pub struct WptPrepared {
     suite: Arc<WptSuite>,
     /// The test's file, below the checkout.
     file: String,
-    /// `None` for a page.
+    /// `None` for an HTML page.
     scope: Option<Scope>,
-    /// The query or fragment of its URL.
+    /// The query or fragment of the test's URL.
     variant: String,
     meta: Meta,
     /// The scripts in the order in which they run. The test itself is the last one.
     scripts: Vec<Script>,
     need: Need,
-    /// Whether a shared script mentions the server. The test then gets it if the checkout has one.
+    /// Whether a shared script mentions the server. If so, the test runs with the server if the
+    /// checkout has one.
     may_use_server: bool,
-    /// Why a script cannot be read. This is an error of the harness, so that a list can know it.
+    /// Why a script cannot be read. This is reported as a harness error, so that it can be listed
+    /// as a known failure.
     problem: Option<String>,
-    skipped: Option<SkippedByHost>,
+    skipped: Option<SourceSkip>,
 }
 
 impl WptPrepared {
     /// Reads a test and its scripts.
     ///
     /// # Errors
-    /// The test's own file cannot be read.
+    /// The test file itself cannot be read.
     pub fn read(
         suite: &Arc<WptSuite>,
         file: String,
@@ -91,7 +94,7 @@ impl WptPrepared {
         if scope.is_some() {
             test.read_scripts()?;
         }
-        test.skipped = test.refusal().map(|reason| SkippedByHost {
+        test.skipped = test.skip_reason().map(|reason| SourceSkip {
             reason,
             by_host: true,
             line: None,
@@ -108,7 +111,8 @@ impl WptPrepared {
             let path = resolve(&self.file, path);
             match checkout.read(&path) {
                 Ok(text) => {
-                    // The helpers of all tests, such as idlharness.js, fetch only files.
+                    // The common helpers, such as idlharness.js, fetch only static files, so they
+                    // never need the server.
                     if !path.starts_with("resources/") {
                         self.may_use_server |= needs::of_source(&self.file, &text) > Need::Files;
                     }
@@ -151,9 +155,11 @@ impl WptPrepared {
         self.suite.server.as_ref()
     }
 
-    /// Whether the runtime is told to trust the server's certificate. That slows down the start of some.
+    /// Whether to make the runtime trust the server's certificate, which slows down startup for
+    /// some runtimes.
     fn uses_tls(&self) -> bool {
-        // A shared template tells the test all ports. It may use those for TLS, unless it leaves that to another variant.
+        // A shared template exposes all ports to the test, which may use the TLS ones unless it has
+        // a separate variant for TLS.
         let has_template = self.scripts.iter().any(|script| script.served.is_some());
         let mut parameters = self
             .meta
@@ -176,8 +182,8 @@ impl WptPrepared {
         }
     }
 
-    /// Returns why the test cannot run, whatever the runtime can do.
-    fn refusal(&self) -> Option<String> {
+    /// Returns why the test cannot run, regardless of the runtime's capabilities.
+    fn skip_reason(&self) -> Option<String> {
         let Some(scope) = self.scope else {
             return Some("HTML needs a browser".into());
         };
@@ -204,7 +210,7 @@ impl WptPrepared {
         Some(reason.into())
     }
 
-    /// Returns the file for the runtime. `url` is that of the page.
+    /// Returns the recipe for the file that the runtime runs. `url` is the page's URL.
     fn recipe(&self, url: &str) -> Recipe {
         let mut keys = format!(
             "scope: {}, title: {}, hasServer: {}, ports: [{}], problem: {}",
@@ -226,11 +232,12 @@ impl WptPrepared {
         for Script { path, served } in &self.scripts {
             scripts.extend(script_object(&self.suite, path, served.as_deref()));
         }
-        driven(&self.suite, url, &keys, scripts)
+        driver_recipe(&self.suite, url, &keys, scripts)
     }
 }
 
-/// Returns the object by which the driver gets a script of the checkout, followed by a comma.
+/// Returns the JavaScript object that passes one of the checkout's scripts to the driver, followed
+/// by a comma.
 fn script_object(suite: &WptSuite, path: &str, served: Option<&str>) -> [Part; 3] {
     let url = literal(Some(&format!("/{path}")));
     let served = literal(served);
@@ -241,7 +248,8 @@ fn script_object(suite: &WptSuite, path: &str, served: Option<&str>) -> [Part; 3
     ]
 }
 
-/// Returns the path below the checkout of a script that a test names. As in a URL, `..` stops at the top.
+/// Resolves a script that a test refers to, to a path below the checkout. As in a URL, `..` stops
+/// at the top.
 fn resolve(test: &str, script: &str) -> String {
     let dir = Path::new("/").join(test).with_file_name("");
     let path = normalize(&dir.join(script));
@@ -252,14 +260,14 @@ fn resolve(test: &str, script: &str) -> String {
     }
 }
 
-/// Returns the URL of a page that has no server. Each has an origin of its own, since Deno shares `localStorage` among all
-/// processes of one origin.
+/// Returns the URL of a page that runs without a server. Each page has a unique origin, since Deno
+/// shares `localStorage` among all processes with the same origin.
 fn url_without_server(page: &str, is_https: bool) -> String {
     let scheme = if is_https { "https" } else { "http" };
     format!("{scheme}://p{:x}.web-platform.test{page}", hash(page))
 }
 
-/// Returns a string of JavaScript, or `null`.
+/// Returns a JavaScript string literal, or `null`.
 fn literal(text: Option<&str>) -> String {
     match text {
         Some(text) => format!("\"{}\"", String::from_utf8_lossy(&quoted(text.as_bytes()))),
@@ -267,8 +275,9 @@ fn literal(text: Option<&str>) -> String {
     }
 }
 
-/// Returns the file that calls the driver with the plan for the page `url`. `keys` are the further properties of the plan.
-fn driven(suite: &WptSuite, url: &str, keys: &str, scripts: Vec<Part>) -> Recipe {
+/// Returns the file that calls the driver with the plan for the page `url`. `keys` are additional
+/// properties of the plan.
+fn driver_recipe(suite: &WptSuite, url: &str, keys: &str, scripts: Vec<Part>) -> Recipe {
     let functions = &suite.host.wpt.functions;
     let url = literal(Some(url));
     let mut parts = vec![
@@ -286,15 +295,16 @@ fn driven(suite: &WptSuite, url: &str, keys: &str, scripts: Vec<Part>) -> Recipe
     }
 }
 
-/// Returns the runtime's arguments for the page with this URL. `flags` are those that lists give the test.
+/// Returns the runtime's arguments for the page with this URL. `flags` are the test's variant and
+/// status flags.
 fn args(suite: &WptSuite, flags: &[String], url: &str) -> Vec<Arg> {
     let flags = suite.run.build.extra_flags.iter().chain(flags);
     let flags = flags.cloned().map(Arg::Text);
     flags.chain(suite.host.wpt.args(url)).collect()
 }
 
-/// Returns the trial that runs a test of one line through the whole driver. If that cannot pass, every file would fail, and could
-/// be recorded as a known failure of the runtime.
+/// Returns the smoke test, which runs a one-line test through the whole driver. If that cannot
+/// pass, every file would fail, and could be recorded as a known failure of the runtime.
 pub fn smoke_test(suite: &WptSuite) -> SmokeTest {
     let url = url_without_server("/", false);
     let script = format!("{{path: \"/smoke-test.js\", text: \"{SMOKE_TEST}\"}}");
@@ -302,7 +312,7 @@ pub fn smoke_test(suite: &WptSuite) -> SmokeTest {
     SmokeTest {
         program: suite.program.clone(),
         args: args(suite, &[], &url),
-        recipe: driven(suite, &url, keys, vec![Part::Text(script)]),
+        recipe: driver_recipe(suite, &url, keys, vec![Part::Text(script)]),
         kind: SmokeTestKind::Subtests,
         failure: format!(
             "the driver for WPT does not run on this shell with the host {}",
@@ -312,15 +322,16 @@ pub fn smoke_test(suite: &WptSuite) -> SmokeTest {
 }
 
 impl PreparedTest for WptPrepared {
-    fn skipped(&self) -> Option<&SkippedByHost> {
+    fn skipped(&self) -> Option<&SourceSkip> {
         self.skipped.as_ref()
     }
 
-    fn withheld(&self) -> Option<Cause> {
+    fn skip_cause(&self) -> Option<Cause> {
         Some(Cause::new(self.skipped.as_ref()?.reason.clone()))
     }
 
-    /// Returns none for a page or a variant for HTTP/2, which no runtime can run here, so that no score counts them.
+    /// Returns `None` for HTML pages and HTTP/2 variants, which no runtime can run here, so that
+    /// they are excluded from scores.
     fn labels(&self, name: &str) -> Option<Labels> {
         let (area, _) = name.split_once('/').unwrap_or_default();
         let is_scored = self.scope.is_some() && !needs::has_flag("", &self.variant, "h2");
@@ -344,12 +355,12 @@ impl PreparedTest for WptPrepared {
             env.extend(suite.host.wpt.tls_env.clone());
         }
 
-        let mut patience = context.slow_factor();
+        let mut timeout_factor = context.slow_factor();
         if self.meta.is_long {
-            patience *= LONG_FACTOR;
+            timeout_factor *= LONG_FACTOR;
         }
         if suite.run.options.timeout.is_none() {
-            patience *= TIMEOUT / suite.run.rules.timeout;
+            timeout_factor *= TIMEOUT / suite.run.rules.timeout;
         }
         let mut expectation = context.expectation(None);
         let judge = Judge::Subtests(context.expect_subtests(&mut expectation));
@@ -360,7 +371,13 @@ impl PreparedTest for WptPrepared {
             recipe: self.scope.is_some().then(|| Box::new(self.recipe(&url))),
             service: self.server().map(|server| Box::new(server.service.clone())),
             random_seed: None,
-            ..context.into_case(suite.program.clone(), args, patience, judge, expectation)
+            ..context.into_case(
+                suite.program.clone(),
+                args,
+                timeout_factor,
+                judge,
+                expectation,
+            )
         })
     }
 }

@@ -1,27 +1,31 @@
-//! The `// META:` comments at the start of a test, as <https://web-platform-tests.org/writing-tests/testharness.html> has them.
+//! Parses the `// META:` comments at the start of a test, as documented at
+//! <https://web-platform-tests.org/writing-tests/testharness.html>.
 
 use flotilla_os::ReadRoot;
 
-/// The globals among which a file must have one, if it names any. The others are service workers, worklets and the like.
+/// The supported globals. A file that lists globals must include one of these. The others are
+/// service workers, worklets and the like.
 const GLOBALS: [&str; 4] = ["window", "worker", "dedicatedworker", "jsshell"];
 
-/// What the comments of a test say.
+/// The metadata in a test's comments.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Meta {
-    /// The URLs of the scripts that run before the test, each with its line, from 1.
+    /// The URLs of the scripts that run before the test, each with its 1-based line number.
     pub scripts: Vec<(usize, String)>,
-    /// The queries or fragments with which the test runs, such as `?1-10`. It has at least one, which may be empty.
+    /// The queries or fragments with which the test runs, such as `?1-10`. There is always at least
+    /// one, which may be empty.
     pub variants: Vec<String>,
-    /// The name of subtests that have none.
+    /// The name for unnamed subtests.
     pub title: Option<String>,
-    /// Whether the test has the long time limit.
+    /// Whether the test has the long timeout.
     pub is_long: bool,
-    /// Whether the test is only for global objects that are nothing like a runtime's.
+    /// Whether the test runs only in unsupported globals, such as service workers or worklets.
     pub is_for_other_globals: bool,
 }
 
 impl Meta {
-    /// Reads the comments. As in WPT's own `tools/manifest/sourcefile.py`, the first other line ends them.
+    /// Parses the comments. As in WPT's `tools/manifest/sourcefile.py`, parsing stops at the first
+    /// line that is not a META comment.
     pub fn read(source: &str) -> Self {
         let mut meta = Self::default();
         let lines = source.trim_start_matches('\u{feff}').lines();
@@ -55,8 +59,8 @@ fn key_and_value(line: &str) -> Option<(&str, &str)> {
     rest.trim().split_once('=')
 }
 
-/// Returns the variants of a file of the checkout. One that cannot be read has the empty one, and reports its error when
-/// it runs.
+/// Returns the variants of a file in the checkout. An unreadable file has only the empty variant,
+/// and its error is reported when it runs.
 pub fn variants(checkout: &ReadRoot, file: &str) -> Vec<String> {
     let source = checkout.read(file).unwrap_or_default();
     Meta::read(&String::from_utf8_lossy(&source)).variants

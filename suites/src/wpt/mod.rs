@@ -1,8 +1,9 @@
 //! Runs the Web Platform Tests (WPT) from a checkout, or a part of one, on any runtime.
 //!
-//! The checkout is one [`suite`] of a project. A file's [`meta`] comments name
-//! its scripts and variants. Each [`case`] is one file for the runtime: the driver conf/hosts/wpt.js with the checkout's own
-//! testharness.js and the test. Tests with further [`needs`] get the checkout's [`server`].
+//! The checkout is one [`suite`] of a project. A file's [`meta`] comments list its scripts and
+//! variants. Each [`case`] is a single file for the runtime, which combines the driver
+//! conf/hosts/wpt.js, the checkout's testharness.js and the test. Tests that [need](needs) more
+//! than files run with the checkout's [`server`].
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use self::case::smoke_test;
 use self::suite::WptSuite;
 use crate::expectations::StatusFile;
 use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
+use crate::kind::{Candidate, Loader, OpenContext, Opened, RunFacts, TypedPath};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::plain;
@@ -30,7 +31,7 @@ mod suite;
 
 /// The name of the suite.
 pub const SUITE: &str = WPT;
-/// The harness, in a checkout.
+/// The path of the harness within a checkout.
 const HARNESS: &str = "resources/testharness.js";
 
 /// Whether a directory is a checkout of WPT, or a part of one.
@@ -38,7 +39,8 @@ pub fn is_root(dir: &Path) -> bool {
     dir.join(HARNESS).is_file()
 }
 
-/// Runs a test of one line through the driver, as a run does before it accepts any result. Without a checkout, there are no results.
+/// Runs a one-line test through the driver, as a run does before it accepts any result. Returns no
+/// results if there is no checkout.
 ///
 /// # Errors
 /// The checkout or the host cannot be used, or the runtime does not start.
@@ -51,7 +53,7 @@ pub fn check_host(options: Options) -> Result<Vec<CheckResult>, OpenError> {
     let output = ShellProbe::for_run(&run)?.run_smoke_test(&run, &smoke_test(&loader.suite()?))?;
     let checked = flotilla_judge::check_driver(&output);
     let mut results = vec![CheckResult {
-        title: "WPT: a test of one line passes (printing, timers and exit)",
+        title: "WPT: a one-line test passes (printing, timers and exit)",
         problem: checked.as_ref().err().map(ToString::to_string),
         is_essential: true,
     }];
@@ -75,7 +77,7 @@ pub struct WptLoader {
 }
 
 impl WptLoader {
-    /// Returns the loader if `--wpt` names a checkout.
+    /// Returns the loader if `--wpt` specifies a checkout.
     pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
         let dir = run.root().join(run.options.suites.wpt.as_ref()?);
         Some(Self {
@@ -93,7 +95,7 @@ impl WptLoader {
     }
 
     fn suite(&self) -> Result<WptSuite, OpenError> {
-        // The note of a probe is about what test262 needs.
+        // The probe's note is only relevant to test262.
         let (host, _) = host_of(&self.run)?;
         Ok(WptSuite::new(
             Arc::clone(&self.run),
@@ -102,7 +104,7 @@ impl WptLoader {
         ))
     }
 
-    fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+    fn open(&self, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {
         Ok(Opened {
             suite: Some(Box::new(Arc::new(self.suite()?))),
             status: StatusFile::read(Path::new(""), "[]", opening.reading)?,
@@ -110,7 +112,8 @@ impl WptLoader {
         })
     }
 
-    /// Returns one of TESTS as a path below the checkout, if it is a name of this suite or leads to its files.
+    /// Converts a TESTS argument to a path below the checkout, if it is a name in this suite or a
+    /// path to its files.
     fn inside(&self, text: &str) -> Option<String> {
         if let Some(rest) = text.strip_prefix(SUITE)
             && (rest.is_empty() || rest.starts_with('/'))
@@ -130,7 +133,7 @@ impl WptLoader {
         )
     }
 
-    /// Returns the patterns for a path below the checkout. A file stands for all of its variants.
+    /// Returns the patterns for a path below the checkout. A file selects all of its variants.
     fn patterns(&self, path: &str) -> Vec<Pattern> {
         let path = path.trim_end_matches('/');
         if matches!(path, "" | "*" | "**") {
@@ -173,8 +176,8 @@ impl Loader for WptLoader {
         name == SUITE
     }
 
-    /// Returns `None`: all that leads into the checkout has its selectors already.
-    fn pattern(&self, _: &Path, _: &str, _: Typed<'_>) -> Option<Pattern> {
+    /// Returns `None`, because `selectors` already handles every path into the checkout.
+    fn pattern(&self, _: &Path, _: &str, _: TypedPath<'_>) -> Option<Pattern> {
         None
     }
 
@@ -184,8 +187,8 @@ impl Loader for WptLoader {
             name: name.to_owned(),
             dir: self.checkout.to_path_buf(),
             needs_build: false,
-            also: None,
-            open: Box::new(|opening: &Opening<'_>| self.open(opening)),
+            forced_variant: None,
+            open: Box::new(|opening: &OpenContext<'_>| self.open(opening)),
         })
     }
 }

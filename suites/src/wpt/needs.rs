@@ -1,25 +1,26 @@
 //! What a test needs besides the files of the checkout.
 //!
-//! Only its name, its variant, its metadata and its own source can make it need something, and so be skipped for the lack of it.
-//! Scripts that many tests share mention much that most of these never use.
+//! Requirements are inferred only from a test's name, variant, metadata and own source, so only
+//! these can cause it to be skipped. Shared scripts mention many features that most of their users
+//! never exercise.
 
 use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
-/// The directories whose tests look at real responses, whatever files they ask for.
+/// The directories whose tests inspect real responses, whichever files they request.
 const ABOUT_NETWORK: [&str; 5] = ["cors/", "eventsource/", "fetch/", WEBSOCKETS, "xhr/"];
-/// The directory of the tests that need a server for WebSockets.
+/// The directory of the tests that need a WebSocket server.
 pub const WEBSOCKETS: &str = "websockets/";
-/// The variant in which a test of WebSockets uses TLS.
+/// The variant in which a WebSocket test uses TLS.
 pub const SECURE_VARIANT: &str = "wss";
 
-/// What a test needs. A later one includes the earlier ones.
+/// What a test needs. Each level includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Need {
     /// Nothing but files.
     Files,
-    /// The server, for its handlers in Python or its templates.
+    /// The server, for its Python handlers or its templates.
     Server,
     /// The server with TLS.
     Tls,
@@ -29,8 +30,9 @@ pub enum Need {
     Subdomains,
 }
 
-/// The signs of each need in a source. That of [`Need::Files`] applies only to tests about the network.
-static SIGNS: LazyLock<[(Need, Regex); 4]> = LazyLock::new(|| {
+/// The patterns that indicate each need in a source. The one for [`Need::Files`] applies only to
+/// network tests.
+static NEED_PATTERNS: LazyLock<[(Need, Regex); 4]> = LazyLock::new(|| {
     let signs = [
         (
             Need::Subdomains,
@@ -53,7 +55,8 @@ static SIGNS: LazyLock<[(Need, Regex); 4]> = LazyLock::new(|| {
     signs.map(|(need, pattern)| (need, Regex::new(pattern).expect("a valid pattern")))
 });
 
-/// Mentions of a host that no test expects to resolve.
+/// Matches references to hosts that no test expects to resolve, and that therefore indicate no
+/// need.
 #[expect(
     clippy::expect_used,
     reason = "the pattern is constant, and a test compiles it"
@@ -67,7 +70,8 @@ pub fn is_template(url: &str) -> bool {
     url.contains(".sub.") || url.contains("pipe=sub")
 }
 
-/// Whether a test has a flag such as `https` in its file's name or its variant, as in WPT's `tools/manifest/item.py`.
+/// Whether a test has a flag such as `https` in its file's name or its variant, as in WPT's
+/// `tools/manifest/item.py`.
 pub fn has_flag(file: &str, variant: &str, flag: &str) -> bool {
     let name = file.rsplit('/').next().unwrap_or(file);
     let mut flags = parameters(variant).filter_map(|pair| pair.strip_prefix("wpt_flags="));
@@ -79,7 +83,7 @@ pub fn parameters(variant: &str) -> impl Iterator<Item = &str> {
     variant.split(['?', '&'])
 }
 
-/// Returns what a test needs because of the name of its file, which is below the checkout, and its variant.
+/// Returns what a test needs based on its file name, relative to the checkout, and its variant.
 pub fn of_name(file: &str, variant: &str) -> Need {
     if has_flag(file, variant, "www") {
         Need::Subdomains
@@ -92,11 +96,14 @@ pub fn of_name(file: &str, variant: &str) -> Need {
     }
 }
 
-/// Returns the greatest need that a source mentions. `file` is that of the test.
+/// Returns the highest need that a source indicates. `file` is the test's file.
 pub fn of_source(file: &str, source: &[u8]) -> Need {
     let is_about_network = ABOUT_NETWORK.iter().any(|dir| file.starts_with(dir));
     let source = NEVER_RESOLVED.replace_all(source, b"");
-    match SIGNS.iter().find(|(_, sign)| sign.is_match(&source)) {
+    match NEED_PATTERNS
+        .iter()
+        .find(|(_, sign)| sign.is_match(&source))
+    {
         Some((Need::Files, _)) if is_about_network => Need::Server,
         Some((need, _)) => *need,
         None => Need::Files,

@@ -1,4 +1,4 @@
-//! How the checkout's own server, `wpt serve`, is started on loopback.
+//! How to start the checkout's server, `wpt serve`, on the loopback interface.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,46 +9,48 @@ use flotilla_os::ReadRoot;
 
 use crate::kit::text_arg;
 
-/// The server's own code, in a checkout that has it.
+/// The server's source file, if the checkout includes it.
 const SERVER: &str = "tools/serve/serve.py";
-/// What `wpt serve` runs. The script `wpt` itself may install packages into the checkout.
+/// The code that `wpt serve` runs. It is called directly because the `wpt` script may install
+/// packages into the checkout.
 const MAIN: &str = "import sys; sys.path.insert(0, sys.argv.pop(1)); from tools.serve import serve; sys.exit(serve.main())";
-/// The time that the server has to start.
+/// The timeout for the server's startup.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The request that shows that a port still answers, whether or not the checkout has this file.
+/// The request that checks whether a port still responds. The file does not have to exist.
 const REQUEST: &str = "GET /common/blank.html HTTP/1.0\r\nHost: localhost\r\n\r\n";
-/// The numbers that stand for the ports in the names of subtests: two for `http`, two for `https`, `ws` and `wss`. They are those
-/// of WPT's own runner (`wptrunner/environment.py`).
+/// The port numbers that replace the actual ones in subtest names: two for `http`, two for `https`,
+/// then `ws` and `wss`. They match WPT's upstream runner (`wptrunner/environment.py`).
 const USUAL_PORTS: [u16; 6] = [8000, 8001, 8443, 8444, 8888, 8889];
-/// The value of `no_proxy` for tests that use the server. Not every runtime knows the star.
+/// The value of `no_proxy` for tests that use the server. Not every runtime supports `*`.
 pub const NO_PROXY: &str = "localhost,127.0.0.1,*";
 
 /// The server of a checkout.
 #[derive(Debug)]
 pub struct Server {
-    /// How it is started.
+    /// How to start the server.
     pub service: Service,
-    /// Whether it supports `https`, and `wss` along with `ws`.
+    /// Whether the server supports `https`, and `wss` if it supports `ws`.
     pub has_tls: bool,
-    /// Whether it supports `ws`.
+    /// Whether the server supports `ws`.
     pub has_websockets: bool,
 }
 
 impl Server {
-    /// Returns the server of a checkout, if it has one. `root` is that of the project.
+    /// Returns a checkout's server, if it has one. `root` is the project's root.
     pub fn find(root: &Path, checkout: &ReadRoot) -> Option<Self> {
         let code = checkout.text(SERVER)?;
         let has_websockets = code.contains("def start_ws_server");
         let [http, other_http, https, other_https, ws, wss] =
             [0, 1, 2, 3, 4, 5].map(port_placeholder);
-        // Shared templates mention the ports of all protocols, so each needs some, even HTTP/2.
+        // Shared templates refer to the ports of all protocols, so each protocol needs one, even
+        // HTTP/2.
         let mut ports = format!(
             r#""http": [{http}, {other_http}], "https": [{https}, {other_https}], "h2": ["auto"]"#
         );
         if has_websockets {
             ports.push_str(&format!(r#", "ws": [{ws}], "wss": [{wss}]"#));
         }
-        // With `localhost` for a host, get-host-info.sub.js takes 127.0.0.1 for the other origin.
+        // With `localhost` as the host, get-host-info.sub.js uses 127.0.0.1 as the other origin.
         let config = format!(
             r#"{{"browser_host": "localhost", "server_host": "127.0.0.1", "alternate_hosts": {{"alt": "127.0.0.1"}},
 "check_subdomains": false, "ports": {{{ports}}}, "ssl": {{"type": "pregenerated",
@@ -81,7 +83,7 @@ impl Server {
         })
     }
 
-    /// Returns the elements of an array of JavaScript: the ports for `https` and `wss`.
+    /// Returns the ports for `https` and `wss`, as the elements of a JavaScript array.
     pub fn tls_ports(&self) -> String {
         let indices = [2, 3, 5]
             .into_iter()
@@ -89,7 +91,7 @@ impl Server {
         Vec::from_iter(indices.map(port_placeholder)).join(", ")
     }
 
-    /// Returns the elements of an array of JavaScript: each port with its usual number.
+    /// Returns each port paired with its usual number, as the elements of a JavaScript array.
     pub fn port_pairs(&self) -> String {
         let mut pairs = String::new();
         for (index, usual) in USUAL_PORTS.iter().enumerate().take(self.service.ports) {

@@ -12,13 +12,13 @@ use super::server::Server;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, EMPTY, Engine, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteInfo, SuiteKind,
-    TestError, TestKey, TestRef,
+    EMPTY_SCRIPT, Engine, LocalOnly, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteInfo,
+    SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 use crate::test262::{Host, Scope};
 
-/// The directories that have no tests, wherever they are (WPT's `tools/manifest/sourcefile.py`).
+/// The directories that never contain tests, at any depth (WPT's `tools/manifest/sourcefile.py`).
 const HELPER_DIRS: [&str; 4] = ["common", "resources", "support", "tools"];
 /// The extensions of pages, which are listed as skipped.
 const PAGES: [&str; 3] = [".html", ".htm", ".xhtml"];
@@ -30,7 +30,7 @@ pub struct WptSuite {
     pub run: Arc<RunFacts>,
     /// The checkout's directory.
     pub checkout: ReadRoot,
-    /// How the runtime is started, and what it can do.
+    /// How to invoke the runtime, and what it supports.
     pub host: Host,
     /// The runtime.
     pub program: Program,
@@ -50,14 +50,15 @@ impl WptSuite {
         }
     }
 
-    /// Returns a path below the checkout as recipes have it: relative to the root, or absolute outside of it.
+    /// Converts a path below the checkout to the form that recipes use: relative to the root, or
+    /// absolute if it is outside the root.
     pub fn in_tree(&self, path: &str) -> String {
         let path = self.run.relative(&self.checkout).join(path);
         path.to_string_lossy().into_owned()
     }
 }
 
-/// Returns the file of the test with this name, and its scope. A page has none.
+/// Returns the file and scope of the test with this name. An HTML page has no scope.
 fn file_of(name: &str) -> (String, Option<Scope>) {
     let (stem, _) = split_variant(name);
     match scope_of(stem) {
@@ -82,7 +83,7 @@ impl SuiteKind for Arc<WptSuite> {
             smoke_tests: vec![smoke_test(self)],
             keeps_lang: true,
             skipped: self.run.build.skips_other_suites(),
-            sources_choose: true,
+            instances_depend_on_source: true,
             allows_many_failures: true,
             scoring: Some(Scoring::BySubtest),
             ..SuiteInfo::default()
@@ -123,16 +124,16 @@ impl SuiteKind for Arc<WptSuite> {
     }
 
     /// Returns the whole checkout, since a test may fetch any of its files.
-    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {
+    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, LocalOnly> {
         let place = self.run.relative(&self.checkout);
         if place.is_absolute() {
-            return Err(Bound::Suite(suite.to_owned()));
+            return Err(LocalOnly::Suite(suite.to_owned()));
         }
         Ok(Needs {
             paths: vec![place.to_owned()],
             engines: vec![Engine {
                 program: self.program.clone(),
-                probe: Some(EMPTY),
+                probe: Some(EMPTY_SCRIPT),
                 is_main: true,
             }],
             ..Needs::default()

@@ -277,7 +277,7 @@ fn what_the_build_was_made_with_can_be_said() {
     let root = classic(&files, &["x64.release"]);
     let count = |with: &[&str]| {
         let found = Tree::open(Options {
-            v8: V8Options::made_with(with),
+            v8: V8Options::with_build_flags(with),
             select: SelectOptions {
                 variants: Some("default".into()),
                 ..options(&root, &["mjsunit"]).select
@@ -312,7 +312,7 @@ fn options_say_what_a_configuration_of_their_time_does_not() {
     let open = |with: &[&str]| {
         let only = Some("default".into());
         Tree::open(Options {
-            v8: V8Options::made_with(with),
+            v8: V8Options::with_build_flags(with),
             select: SelectOptions {
                 variants: only,
                 ..options(&root, &["mjsunit"]).select
@@ -348,7 +348,7 @@ fn builds_that_run_one_variant_leave_named_ones_and_those_of_suites() {
     let root = classic(&files, &["x64.release"]);
     let variants = |with: &str, variants: Option<&str>| {
         let found = Tree::open(Options {
-            v8: V8Options::made_with(&[with]),
+            v8: V8Options::with_build_flags(&[with]),
             select: SelectOptions {
                 variants: variants.map(Into::into),
                 ..options(&root, &["mjsunit", "message"]).select

@@ -1,4 +1,5 @@
-//! Tests on whole trees, made for the purpose: which tests are listed, how they run, and which errors are reported.
+//! Tests on whole trees, made for the purpose: which tests are listed, how they run, and which
+//! errors are reported.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test")]
 

@@ -58,7 +58,8 @@ fn is_a_partition(root: &tempfile::TempDir, variants: &str) {
 
 #[test]
 fn modern_trees_divide_by_the_hash_of_the_id() {
-    // The expected shards are radix_hash(3, 'mjsunit/a.VariantProc-default-0') and so on (V8 9.2 `testproc/shard.py`).
+    // The expected shards are radix_hash(3, 'mjsunit/a.VariantProc-default-0') and so on (V8 9.2
+    // `testproc/shard.py`).
     let root = tree(&files(NO_RULES));
     let mjsunit: Vec<String> = of_shard(&root, "default", 1, 3)
         .into_iter()

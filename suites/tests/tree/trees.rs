@@ -77,15 +77,16 @@ pub fn only_case(tree: &Tree) -> (TestCase, Vec<String>) {
     (case, argv)
 }
 
-/// A release build for x64 as V8 11.5 to 13.8 describe it: the keys that their runners need, and little else.
+/// A release build for x64 as V8 11.5 to 13.8 describe it: the keys that their runners need, and
+/// little else.
 pub const CONFIG_11_5: &str = r#"{"arch": "x64", "asan": false, "cfi": false, "clang": true, "component_build": false,
     "dcheck_always_on": false, "debugging_features": false, "full_debug": false, "has_maglev": true,
     "has_webassembly": true, "i18n": true, "is_android": false, "is_ios": false, "lite_mode": false, "msan": false,
     "simulator_run": false, "slow_dchecks": false, "tsan": false, "ubsan": false, "use_sanitizer": false,
     "verify_heap": false, "verify_predictable": false}"#;
 
-/// Creates a tree of a version, with a runner that defines nothing and cannot be asked, and a build whose configuration has the keys
-/// `on` set. A tree after V8 13.8 has no runner.
+/// Creates a tree of a version, with a runner that defines nothing and cannot be asked, and a build
+/// whose configuration has the keys `on` set. A tree after V8 13.8 has no runner.
 pub fn tree_of((major, minor): (u32, u32), on: &[&str], files: &[(&str, &str)]) -> TempDir {
     let header = format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
     let mut config = if (major, minor) < (11, 5) {

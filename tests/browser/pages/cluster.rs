@@ -24,7 +24,8 @@ fn log_in(browser: &mut Browser, machine: &Machine) {
     shows(browser, "h1", "seen from alpha");
 }
 
-/// Gives the same answer to every request, as another local user. Returns the heads of the requests.
+/// Gives the same answer to every request, as another local user. Returns the heads of the
+/// requests.
 fn serve(listener: TcpListener, answer: &'static str) -> Receiver<String> {
     let (heads, heard) = channel();
     std::thread::spawn(move || {
@@ -144,7 +145,8 @@ fn the_cookie_goes_to_no_other_port() {
     );
 }
 
-/// Regression: the page inserted the HTML of whoever took the port, which could lead it to a service worker.
+/// Regression: the page inserted the HTML of whoever took the port, which could lead it to a
+/// service worker.
 #[test]
 #[ignore = "drives Chromium: .ci/full browser"]
 fn an_open_tab_ignores_whoever_takes_the_port() {

@@ -1,5 +1,7 @@
-//! The tests, in one module for each page, and here a page with faults: the harness must see what the others rule out.
-//! `.ci/full` tells them from other ignored tests by this module's name.
+//! The browser tests, with one module per page. This module uses a deliberately broken page to
+//! check that the harness detects the problems that the other tests assert are absent.
+//!
+//! `.ci/full` uses this module's name to distinguish these tests from other ignored tests.
 
 mod cluster;
 mod perfetto;

@@ -1,4 +1,4 @@
-//! The trace of a run in Perfetto's own page, which has its trace_processor as WebAssembly.
+//! Loads a run's trace in the Perfetto UI, which includes trace_processor as WebAssembly.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};

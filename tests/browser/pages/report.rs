@@ -96,7 +96,7 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
     );
     assert_eq!(browser.eval("document.querySelectorAll('.row').length"), 5);
     assert_shows(browser, ".row", &["Temporal/add", "default | stress"]);
-    assert_shows(browser, ".details", &["Fails at least since run 1"]);
+    assert_shows(browser, ".details", &["Failing since at least run 1"]);
 
     for (group, parts) in [
         (2, ["Stacks", "sleep: sleeping"]),
@@ -108,11 +108,7 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
             "document.querySelector('select').value == '{group}'"
         ));
         assert_shows(browser, ".details", &parts);
-        assert_shows(
-            browser,
-            ".details",
-            &["Fails for the first time. Last passed in run 1"],
-        );
+        assert_shows(browser, ".details", &["New failure. Last passed in run 1"]);
         let is_too_wide =
             "[...document.querySelectorAll('pre')].some((it) => it.scrollWidth > it.clientWidth)";
         assert_eq!(browser.eval(is_too_wide), false);
@@ -300,7 +296,8 @@ fn names_and_outputs_cannot_become_markup() {
 
 const MANY: u64 = 80_000;
 
-/// Runs a test, and writes a log in which [`MANY`] do the same in 32 slots, each with a name and a reason of its own.
+/// Runs a test, and writes a log in which [`MANY`] do the same in 32 slots, each with a name and a
+/// reason of its own.
 fn multiply(tree: &Fixture, script: &str, log: &str) {
     tree.test("one", script);
     let real = tree.run(&["--events", "-"]).stdout();
@@ -352,7 +349,8 @@ fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
     ] {
         browser.open("about:blank");
         browser.viewport(1280, 800);
-        // The limit is on the time that the page computes, which does not depend on the machine's load.
+        // The limit is on the time that the page computes, which does not depend on the machine's
+        // load.
         browser
             .tools
             .call("Performance.enable", json!({"timeDomain": "threadTicks"}));

@@ -1,6 +1,6 @@
 //! Finds the import cycles among the modules of a source directory.
 //!
-//! The sources are read as tokens, so comments and strings do not count, and the arguments of macros do.
+//! The sources are tokenized, so comments and strings are ignored but macro arguments are included.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
@@ -11,18 +11,20 @@ use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 /// The name under which the directory's own `lib.rs` or `mod.rs` appears in a cycle.
 const ROOT: &str = "(root)";
 
-/// The segments of a path. Modules have paths relative to the source directory, so that of the root is empty.
+/// The segments of a path. Modules have paths relative to the source directory, so that of the root
+/// is empty.
 type Segments = Vec<String>;
 
 /// For each module, the other modules that it imports.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
-/// Returns the import cycles among the files and folders directly in `directory`, each as `a -> b -> a`. Every import that
-/// is part of a cycle appears in at least one of them.
+/// Returns the import cycles among the files and folders directly in `directory`, each as
+/// `a -> b -> a`. Every import that is part of a cycle appears in at least one of them.
 ///
-/// `prefix` is the path of the directory's module, such as `crate::` or `crate::runner::`. Any path counts as an import,
-/// in a `use` or elsewhere, unless it is under `#[cfg(test)]`. A name that the root takes from a module belongs to that
-/// module, and any other name of the root to the root itself.
+/// `prefix` is the path of the directory's module, such as `crate::` or `crate::runner::`. Any path
+/// counts as an import, in a `use` or elsewhere, unless it is under `#[cfg(test)]`. A name that the
+/// root takes from a module belongs to that module, and any other name of the root to the root
+/// itself.
 pub fn import_cycles(directory: &Path, prefix: &str) -> Vec<String> {
     let graph = Sources::read(directory).graph(prefix);
     let mut cycles = BTreeSet::new();
@@ -31,7 +33,8 @@ pub fn import_cycles(directory: &Path, prefix: &str) -> Vec<String> {
             let Some(mut cycle) = shortest_way(&graph, to, from) else {
                 continue;
             };
-            // Each import of a cycle finds it, so it begins with its least name in order to be listed once.
+            // Each import of a cycle finds it, so it begins with its least name in order to be
+            // listed once.
             let least = (0..cycle.len()).min_by_key(|&at| cycle[at]).unwrap();
             cycle.rotate_left(least);
             cycle.push(cycle[0]);
@@ -41,7 +44,8 @@ pub fn import_cycles(directory: &Path, prefix: &str) -> Vec<String> {
     cycles.into_iter().collect()
 }
 
-/// Returns the other modules that one of those in `directory` imports. `prefix` is as for [`import_cycles`].
+/// Returns the other modules that one of those in `directory` imports. `prefix` is as for
+/// [`import_cycles`].
 pub fn imports_of(module: &str, directory: &Path, prefix: &str) -> Vec<String> {
     let mut graph = Sources::read(directory).graph(prefix);
     Vec::from_iter(graph.remove(module).unwrap_or_default())
@@ -214,7 +218,8 @@ impl Sources {
 
         let mut graph = Graph::new();
         for (mention, name) in &imports {
-            // The names behind a glob are not known here. They count as the root's, so the root needs their module.
+            // The names behind a glob are not known here. They count as the root's, so the root
+            // needs their module.
             let is_passed_on = mention.module.is_empty() && mention.context == Context::Reexport;
             if is_passed_on && mention.name != "*" {
                 continue;
@@ -231,7 +236,8 @@ impl Sources {
         graph
     }
 
-    /// Returns the name in the root through which a path leads; `None` if it leads out of the directory.
+    /// Returns the name in the root through which a path leads; `None` if it leads out of the
+    /// directory.
     fn name_in_root(&self, mention: &Mention, prefix: &[String]) -> Option<String> {
         let Mention { module, path, .. } = mention;
         let mut absolute = [prefix, module].concat();
@@ -252,8 +258,8 @@ impl Sources {
     }
 }
 
-/// Reads a path or a tree of paths, such as `a::{b, c::d as e}`, which continues `path`. Adds each whole path to `paths`
-/// with the name that it ends in, and returns the tokens that follow.
+/// Reads a path or a tree of paths, such as `a::{b, c::d as e}`, which continues `path`. Adds each
+/// whole path to `paths` with the name that it ends in, and returns the tokens that follow.
 fn read_tree<'a>(
     tokens: &'a [TokenTree],
     mut path: Segments,
@@ -293,7 +299,8 @@ fn is_cfg_test(attribute: &TokenTree) -> bool {
     attribute.to_string().replace(' ', "") == "[cfg(test)]"
 }
 
-/// Whether a group after `pub` says where an item is visible, and is not the type of a tuple's field.
+/// Whether a group after `pub` says where an item is visible, and is not the type of a tuple's
+/// field.
 fn is_scope(group: &Group) -> bool {
     let words: Vec<TokenTree> = group.stream().into_iter().collect();
     words.len() == 1 || words.first().is_some_and(|word| is(word, "in"))

@@ -1,4 +1,5 @@
-//! Submodules follow each commit, and the checkout is afterwards as it was. [`Project::bisect`] checks the latter.
+//! Submodules are updated for each commit, and the checkout is restored afterwards.
+//! [`Project::bisect`] checks the latter.
 
 use std::os::unix::fs::MetadataExt;
 
@@ -14,7 +15,8 @@ const USES_LIB: &str = "engine 'PART=2; [ ! -f lib/part.sh ] || . lib/part.sh; S
 /// A history with a bug in the engine itself.
 const PLAIN: &str = "commit good c2; engine SUM=5; commit bug c4";
 
-/// Returns a project whose commit `bug` rolls the submodule `lib`, which is on its branch and has a file of the user.
+/// Returns a project whose commit `bug` rolls the submodule `lib`, which is on its branch and has a
+/// file of the user.
 fn with_roll(later: &str) -> Project {
     Project::new(&format!(
         "{LIB}; {USES_LIB}; commit good
@@ -231,7 +233,7 @@ fn a_change_that_is_undone_can_be_had_back() {
     says(
         &ran,
         2,
-        &["cannot test the commit", "Changes of notes will be undone"],
+        &["cannot test the commit", "Changes to notes will be undone"],
     );
     let printed = ran.stderr();
     let command = printed
@@ -279,7 +281,8 @@ fn work_that_a_checkout_would_lose_is_refused() {
 #[test]
 fn a_server_that_the_build_starts_is_left_alone() {
     let project = Project::new(PLAIN);
-    // The server lives as long as the pipe has a writer. Each build checks that the servers of the earlier ones do.
+    // The server lives as long as the pipe has a writer. Each build checks that the servers of the
+    // earlier ones do.
     let build = "--build=for pid in $(cat ../pids); do kill -0 $pid || exit; done
                  setsid sh -c 'echo $$ >>../pids; exec cat <../pipe' >/dev/null 2>&1 & sh build.sh";
     project.script("mkfifo ../pipe; : >../pids");
@@ -297,7 +300,8 @@ fn a_server_that_the_build_starts_is_left_alone() {
     });
 }
 
-/// Returns a project with a submodule and an ignored file that must make room, and a build that hangs at `good`.
+/// Returns a project with a submodule and an ignored file that must make room, and a build that
+/// hangs at `good`.
 fn hanging_at_good() -> (Project, &'static str) {
     let project = Project::new(&format!(
         "{LIB}; put local.cfg old; {PLAIN}; git rm -q local.cfg; echo local.cfg >>.gitignore

@@ -1,7 +1,9 @@
-//! Random histories with a planted bug. `BISECT_HISTORIES=200` tries that many, and `BISECT_SEED` names the first.
+//! Bisects random histories with an injected bug. `BISECT_HISTORIES=200` sets the number of
+//! histories, and `BISECT_SEED` the first seed.
 //!
-//! Whatever must not count is made to mislead: the old tests, settings and lists would give the wrong verdict, and so would an
-//! engine that is built with the submodule of another commit.
+//! Everything that a bisection must ignore is deliberately misleading: using the old tests,
+//! settings or lists gives the wrong result, as does building the engine with another commit's
+//! submodule.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -21,7 +23,8 @@ const SUITE: &str = "kind = 'files'\nfiles = '*.sh'\ncommand = '{shell} {file}'\
 const TEST: &str = ". test/common/check\n";
 const CHECK: &str = "[ $SUM = 4 ] || { echo 'Error: the sum is wrong' >&2; exit 1; }\n";
 
-/// The versions of `suite.toml`, of the test and of its harness. The first is that of the starting commit.
+/// The versions of `suite.toml`, of the test and of its harness. The first is that of the starting
+/// commit.
 const TESTS: [[(&str, &str); 3]; 6] = [
     [
         ("s/suite.toml", SUITE),
@@ -57,7 +60,8 @@ const TESTS: [[(&str, &str); 3]; 6] = [
         ("s", ""),
     ],
 ];
-/// The versions of `runner.toml`. The first is that of the starting commit, and an empty one stands for none.
+/// The versions of `runner.toml`. The first is that of the starting commit, and an empty one stands
+/// for none.
 const SETTINGS: [&str; 4] = [
     "shell = 'out/engine'\nexpectations = ['known.txt']\n",
     "",
@@ -126,7 +130,7 @@ impl Commit {
         }
     }
 
-    /// Makes one change that neither brings the bug nor mends it.
+    /// Makes one change that neither introduces the bug nor fixes it.
     fn change(&mut self, rng: &mut Rng) {
         match rng.usize(..14) {
             0 | 1 => self.tests = rng.usize(..TESTS.len()),
@@ -184,7 +188,8 @@ impl Commit {
     }
 }
 
-/// Returns the commits of a history, of which the first is good and the last is checked out, and the planted one.
+/// Returns the commits of a history, of which the first is good and the last is checked out, and
+/// the planted one.
 fn generate(rng: &mut Rng) -> (Vec<Commit>, usize) {
     let last = rng.usize(2..=MAX_COMMITS);
     let planted = rng.usize(1..=last);
@@ -243,12 +248,14 @@ fn test_files(version: usize) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The input of `git fast-import`, which makes a history much faster than a command for each commit.
+/// The input of `git fast-import`, which makes a history much faster than a command for each
+/// commit.
 #[derive(Default)]
 struct Import(String);
 
 impl Import {
-    /// Begins the commit with this number, without any file. It is the branch `c` and the number, and has that subject.
+    /// Begins the commit with this number, without any file. It is the branch `c` and the number,
+    /// and has that subject.
     fn commit(&mut self, number: usize, parents: &[usize]) {
         let name = format!("c{number}");
         let time = 1_000_000_000 + number;
@@ -287,7 +294,8 @@ impl Import {
     }
 }
 
-/// Creates the repository of a submodule where git keeps it, and returns the commit of each version.
+/// Creates the repository of a submodule where git keeps it, and returns the commit of each
+/// version.
 fn create_submodule(
     project: &Project,
     name: &str,
@@ -370,7 +378,8 @@ fn bisect_histories(default_count: u64) {
         let subject = format!("c{planted}");
         let mut deciding = commits[planted].parents.clone();
         deciding.push(planted);
-        // A parent that cannot be judged is known to be good if a commit on another branch from it is.
+        // A parent that cannot be judged is known to be good if a commit on another branch from it
+        // is.
         if deciding
             .iter()
             .all(|&number| commits[number].can_be_judged())

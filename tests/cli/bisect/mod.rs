@@ -74,8 +74,8 @@ fn the_commit_is_found_with_a_younger_test_and_past_builds_that_fail_or_never_en
         "case $(cat number) in 4) echo no compiler; exit 1;; 5) sleep 1000;; esac; {BUILD}"
     );
     let lines = [
-        "skipped: the build ended with exit code 1\n    no compiler",
-        "did not end in 3 s",
+        "skipped: the build failed with exit code 1\n    no compiler",
+        "did not finish in 3 s",
         "could be any of",
     ];
     says(
@@ -101,7 +101,7 @@ fn a_test_that_fails_in_one_run_of_five_is_repeated_often_enough() {
 #[test]
 fn the_good_commit_comes_from_a_recorded_run() {
     let tree = history(FAILS);
-    says(&bisect(&tree, BUILD, &[]), 2, &["name one with --good"]);
+    says(&bisect(&tree, BUILD, &[]), 2, &["specify one with --good"]);
     tree.git(&["checkout", "--quiet", "main~6"]);
     tree.git(&["checkout", "main", "--", "test"]);
     tree.file("out/number", "2");
@@ -169,7 +169,7 @@ fn a_commit_whose_engine_does_not_start_is_skipped() {
     says(
         &ran,
         2,
-        &["skipped: the program of mjsunit/young (default) did not start"],
+        &["skipped: the program for mjsunit/young (default) did not start"],
     );
 }
 
@@ -215,7 +215,8 @@ fn testcfg_follows_each_commit_and_so_do_status_files_whose_variables_an_old_bui
     );
 }
 
-/// Starts a bisection, and returns it once the build or the test hangs at the commit with this number.
+/// Starts a bisection, and returns it once the build or the test hangs at the commit with this
+/// number.
 fn hanging(in_build: bool, number: u32) -> (Fixture, Child) {
     let hang = format!("if [ $(cat number) = {number} ]; then : >out/hangs; sleep 1000; fi");
     let (tree, build) = match in_build {
@@ -255,7 +256,7 @@ fn after_sigkill_git_alone_restores_the_working_tree() {
     says(
         &bisect(&tree, BUILD, &[]),
         2,
-        &["'runner bisect --reset' ends it"],
+        &["'runner bisect --reset' to end it"],
     );
     tree.git(&["bisect", "reset"]);
     assert_eq!(state(&tree), ("## main".into(), false));

@@ -1,4 +1,5 @@
-//! A project in git whose engine is a script, and all that a bisection must leave as it was.
+//! Test fixture: a git project whose engine is a script, plus the state that a bisection must
+//! preserve.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +13,8 @@ use support::{Fixture, Ran, says};
 const GIT_CONFIG: &str = "[user]\nname = A\nemail = a@example.org\n[init]\ndefaultBranch = main\n\
                           [protocol \"file\"]\nallow = always\n[gc]\nauto = 0\n";
 
-/// The functions with which scripts make a history. The engine sets variables, and then runs a test as a shell script.
+/// The functions with which scripts make a history. The engine sets variables, and then runs a test
+/// as a shell script.
 const FUNCTIONS: &str = r##"
 commit() { for subject; do echo "$subject" >>notes; git add -A; git commit -qm "$subject"; git tag "$subject"; done; }
 put() { mkdir -p "$(dirname "$1")"; printf '%s\n' "$2" >"$1"; }
@@ -28,7 +30,8 @@ sum_test() { put "$1" '[ "$SUM" = 4 ] || { echo "Error: the sum is $SUM" >&2; ex
 upstream() { git init -q "../$1"; (cd "../$1"; eval "$2"); }
 "##;
 
-/// A repository in the directory `project` of a fixture. Its build makes `out/engine` from `src/engine.sh`.
+/// A repository in the directory `project` of a fixture. Its build makes `out/engine` from
+/// `src/engine.sh`.
 pub struct Project {
     pub fixture: Fixture,
 }
@@ -44,7 +47,8 @@ impl Project {
         project
     }
 
-    /// Creates the files of a project whose test `s/sum` passes, and runs a script that makes its history.
+    /// Creates the files of a project whose test `s/sum` passes, and runs a script that makes its
+    /// history.
     pub fn new(history: &str) -> Self {
         let project = Self::empty();
         project.script(&format!(
@@ -76,7 +80,8 @@ impl Project {
         command
     }
 
-    /// Starts `runner bisect` in a directory of the project. Unless the words say otherwise, the good commit is `good`.
+    /// Starts `runner bisect` in a directory of the project. Unless the words say otherwise, the
+    /// good commit is `good`.
     pub fn start_in(&self, dir: &str, words: &[&str]) -> Child {
         let mut command = self.command(support::runner_path());
         command.args(["bisect", "--no-network"]).args(words);
@@ -109,7 +114,8 @@ impl Project {
         ran
     }
 
-    /// Returns each file apart from the build, with its permissions, and what git knows of each repository.
+    /// Returns each file apart from the build, with its permissions, and what git knows of each
+    /// repository.
     pub fn state(&self) -> BTreeMap<String, String> {
         let top = self.fixture.path("project");
         let mut state = BTreeMap::new();

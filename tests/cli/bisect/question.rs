@@ -1,4 +1,4 @@
-//! The question is that of the starting commit, and only the engine varies.
+//! A bisection takes its tests and settings from the starting commit, and varies only the engine.
 
 use support::says;
 
@@ -75,7 +75,8 @@ fn an_engine_that_is_a_tracked_script_follows_each_commit() {
 
 #[test]
 fn tests_that_were_renamed_or_deleted_since_are_gone_in_old_commits_too() {
-    // With both files, two tests would have one name. And the old file of expected output would be compared.
+    // With both files, two tests would have one name. And the old file of expected output would be
+    // compared.
     Project::new(
         "mv test/s/sum.sh test/s/sum.old; put test/s/sum.txt 'old output'
          put test/s/suite.toml 'not valid'; commit good; engine SUM=5; commit bug c3
@@ -123,7 +124,11 @@ fn a_test_that_the_build_generates_comes_from_the_source_of_the_starting_commit(
          put test/s/sum.sh true; commit good; engine SUM=5; commit bug c3
          sum_test test/s/sum.sh; commit assertion c5",
     );
-    says(&project.finds_the_bug(), 0, &["The build makes the tests"]);
+    says(
+        &project.finds_the_bug(),
+        0,
+        &["The build generates the tests"],
+    );
 }
 
 #[test]
@@ -138,8 +143,8 @@ fn an_untracked_test_outlasts_old_builds_and_an_old_test_of_its_name() {
 
 #[test]
 fn a_compiled_test_follows_each_commit() {
-    // The setup compiles the test, and so sees the sources as they are after the build. The new one would not compile
-    // with the old engine.
+    // The setup compiles the test, and so sees the sources as they are after the build. The new one
+    // would not compile with the old engine.
     let project = Project::new(
         r#"put test/s/suite.toml "kind = 'list'
 list = 'echo sum'
@@ -173,16 +178,16 @@ fn a_build_that_succeeds_without_making_the_engine_does_not_get_that_of_another_
     says(&project.finds_the_bug(), 0, &["out/engine does not exist"]);
 }
 
-/// A crash lies between the good commit and the bug, and is mended by `mend`.
-fn with_fixed_crash(mend: &str) -> Project {
+/// A crash lies between the good commit and the bug, and is fixed by `fix`.
+fn with_fixed_crash(fix: &str) -> Project {
     Project::new(&format!(
-        "commit good c2; engine 'kill -SEGV $$'; commit crash c4 c5; {mend}; commit c8"
+        "commit good c2; engine 'kill -SEGV $$'; commit crash c4 c5; {fix}; commit c8"
     ))
 }
 
 #[test]
 fn a_commit_that_fails_in_another_way_is_skipped_unless_any_failure_counts() {
-    let project = with_fixed_crash("engine SUM=4; commit mend; engine SUM=5; commit bug");
+    let project = with_fixed_crash("engine SUM=4; commit fix; engine SUM=5; commit bug");
     says(
         &project.finds_the_bug(),
         0,
@@ -193,8 +198,8 @@ fn a_commit_that_fails_in_another_way_is_skipped_unless_any_failure_counts() {
 
 #[test]
 fn a_bug_that_another_failure_hides_is_named_as_a_range() {
-    let ran = with_fixed_crash("engine SUM=5; commit mend").bisect(&["s/sum"]);
-    assert_eq!(range(&ran), ["crash", "c4", "c5", "mend"]);
+    let ran = with_fixed_crash("engine SUM=5; commit fix").bisect(&["s/sum"]);
+    assert_eq!(range(&ran), ["crash", "c4", "c5", "fix"]);
     says(&ran, 1, &["--any-failure"]);
 }
 
@@ -217,7 +222,7 @@ fn a_test_that_fails_at_the_good_commit_too_is_left_out() {
         Project::new("put test/s/never.sh 'exit 1'; commit good c2; engine SUM=5; commit bug c4");
     let ran = project.bisect(&["s"]);
     names(&ran, "bug");
-    says(&ran, 0, &["s/never is left out"]);
+    says(&ran, 0, &["s/never is excluded"]);
 }
 
 #[test]

@@ -1,11 +1,12 @@
-//! A suite of V8 whose `testcfg.py` is not known, so that V8's own runner is asked.
+//! A V8 suite whose `testcfg.py` is not recognized, so the upstream runner is queried.
 
 use serde_json::json;
 use support::{Fixture, says};
 
 use super::newest::*;
 
-/// Returns a tree whose tests are judged by their CHECK lines, and must crash if their names say so.
+/// Returns a tree whose tests are judged by their CHECK lines, and must crash if their names say
+/// so.
 fn with_own_config() -> Fixture {
     let tree = tree();
     std::fs::remove_file(tree.path("test/mjsunit/refused.js")).unwrap();
@@ -61,7 +62,7 @@ fn the_runner_gives_the_commands_and_overrules_a_skip() {
     assert_eq!(test["variant"], "stress");
     // The runner cannot be asked how it judges, and this tree's judges are not V8's.
     let doubt = test["doubt"].as_str().unwrap();
-    assert!(doubt.starts_with("tools/testrunner/outproc/base.py is of no known version"));
+    assert!(doubt.starts_with("tools/testrunner/outproc/base.py matches no known version"));
 
     let ran = run_with(
         &tree,
@@ -69,6 +70,6 @@ fn the_runner_gives_the_commands_and_overrules_a_skip() {
         &path_tree(&tree, "exit 127"),
         &["--list", "mjsunit"],
     );
-    let doubt = "test/mjsunit/testcfg.py is of no known version, and was not asked";
+    let doubt = "test/mjsunit/testcfg.py matches no known version, and was not queried";
     assert!(ran.stderr().contains(doubt), "{}", ran.all());
 }

@@ -1,5 +1,5 @@
-//! A checkout of today's V8 as people have it: builds where gm.py puts them, not all of them built, paths as the shell
-//! completes them, and files newer than the known versions.
+//! Tests on a realistic checkout of current V8: builds in gm.py's locations, some of them not
+//! built, tab-completed paths, and files newer than the supported versions.
 
 mod asked;
 mod newest;
@@ -13,7 +13,8 @@ use std::path::Path;
 
 use support::{Fixture, Ran, json, says};
 
-/// Creates a tree of V8 13.8 with its own runner, two tests that record that they ran, and a build where gm.py puts it.
+/// Creates a tree of V8 13.8 with its own runner, two tests that record that they ran, and a build
+/// where gm.py puts it.
 fn checkout() -> Fixture {
     let tree = Fixture::with_version((13, 8), &[("a", "echo a >>ran"), ("sub/b", "echo b >>ran")]);
     tree.file("tools/run-tests.py", "");
@@ -95,7 +96,8 @@ fn a_suite_whose_program_is_not_built_is_named_with_its_target_and_makes_exit_co
     assert_eq!(ran_tests(&tree), ["a", "b"]);
     says(&tree.run(&["mjsunit/a"]), 0, &[]);
     says(&tree.run(&["cctest"]), 5, &["cctest"]);
-    // Regression: a pattern that found its tests ended with 1 because suites that nobody had named were not built.
+    // Regression: a pattern that found its tests ended with 1 because suites that nobody had named
+    // were not built.
     let ran = tree.run(&["*/b"]);
     says(
         &ran,
@@ -197,7 +199,7 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
             "FAIL  mjsunit/a",
             rule,
             "1 of the unexpected outcomes is doubtful",
-            "not understood",
+            "an unrecognised rule may apply",
         ],
     );
     let all = ran.all();
@@ -403,7 +405,7 @@ fn an_unsupported_suite_of_the_default_group_makes_exit_code_1() {
         &tree.run(&[]),
         1,
         &[
-            "Left out: unsupported suites: brand-new",
+            "Excluded: unsupported suites: brand-new",
             "The run is incomplete.",
         ],
     );

@@ -1,4 +1,4 @@
-//! A tree of V8 15.6 whose runner is the stand-in in `v8_runner`.
+//! A V8 15.6 tree whose upstream runner is the stub in `v8_runner`.
 
 use std::fs;
 
@@ -11,7 +11,8 @@ pub const STANDARD_RUNNER: &str = "tools/testrunner/standard_runner.py";
 pub const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 pub const TESTCASE: &str = "tools/testrunner/objects/testcase.py";
 
-/// Creates the tree. Its test `refused` has a flag that only a loop in `variants.py` forbids, and fails as d8 would.
+/// Creates the tree. Its test `refused` has a flag that only a loop in `variants.py` forbids, and
+/// fails as d8 would.
 pub fn tree() -> Fixture {
     let tree = Fixture::with_version(
         (15, 6),
@@ -37,7 +38,8 @@ pub fn replace(tree: &Fixture, file: &str, from: &str, to: &str) {
     tree.file(file, text.replace(from, to));
 }
 
-/// Returns a value for PATH in which `python3` is this shell script. The script gets the usual PATH.
+/// Returns a value for PATH in which `python3` is this shell script. The script gets the usual
+/// PATH.
 pub fn path_tree(tree: &Fixture, script: &str) -> String {
     let usual = std::env::var("PATH").unwrap();
     tree.program(

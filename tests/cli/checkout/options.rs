@@ -1,4 +1,5 @@
-//! The options of recent versions of V8's runner: `--quiet`, `--no-quiet`, `-p none` and `--test-list`.
+//! The options of recent versions of V8's runner: `--quiet`, `--no-quiet`, `-p none` and
+//! `--test-list`.
 
 use support::{Fixture, Ran, says};
 
@@ -93,7 +94,7 @@ fn a_list_that_is_missing_empty_or_wrong_runs_nothing() {
     says(
         &run(&tree, "# nothing\n\n", &[]),
         2,
-        &["--test-list: list.txt names no test"],
+        &["--test-list: list.txt lists no tests"],
     );
     let typo = run(&tree, "mjsunit/a\n\nmjsunit/aa\n", &[]);
     says(
@@ -111,6 +112,6 @@ fn a_list_that_is_missing_empty_or_wrong_runs_nothing() {
     says(
         &run(&tree, "", &["mjsunit/a"]),
         0,
-        &["warning: --test-list: list.txt names no test"],
+        &["warning: --test-list: list.txt lists no tests"],
     );
 }

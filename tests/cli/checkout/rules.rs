@@ -1,6 +1,8 @@
-//! Rules that changed after V8 13.8. Each holds if, and only if, the tree's runner has its code.
+//! Rules that changed after V8 13.8. Each applies if and only if the tree's upstream runner
+//! contains the corresponding code.
 //!
-//! The runs have no working Python, so that the pieces of code are only read and need no context.
+//! These runs have no working Python, so the code snippets are never executed and need not be
+//! complete.
 
 use std::fs;
 
@@ -32,7 +34,8 @@ fn build_with(tree: &Fixture, keys: &[&str]) {
     tree.file("out/v8_build_config.json", config.to_string());
 }
 
-/// Checks that a test has one exit code without a piece of code in the runner, and the other one with it.
+/// Checks that a test has one exit code without a piece of code in the runner, and the other one
+/// with it.
 #[track_caller]
 fn decides(tree: &Fixture, test: &str, (file, code): (&str, &str), [without, with]: [i32; 2]) {
     says(&as_text(tree, &[test]), without, &[]);

@@ -1,4 +1,5 @@
-//! The tables of trees after V8 13.8: evaluated by Python, or read as text and doubted.
+//! The upstream runner's tables after V8 13.8 are either evaluated by Python, or parsed as text and
+//! flagged as uncertain.
 
 use serde_json::json;
 
@@ -152,8 +153,8 @@ fn python_that_hangs_is_ended_with_its_children() {
 fn python_that_gives_no_proper_answer_is_not_believed() {
     let tree = tree();
     for (script, why) in [
-        ("echo hello", "without an answer"),
-        ("echo 'flotilla: {}'", "cannot be read"),
+        ("echo hello", "without printing a result"),
+        ("echo 'flotilla: {}'", "cannot be parsed"),
     ] {
         is_whole_and_doubted(&list_tree(&tree, script, &[]), &[WITHOUT_PYTHON, why]);
     }

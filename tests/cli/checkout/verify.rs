@@ -1,4 +1,4 @@
-//! `runner verify` in a tree of V8.
+//! Tests of `runner verify` in a V8 tree.
 
 use insta::assert_snapshot;
 
@@ -72,8 +72,8 @@ fn a_judge_of_another_kind_is_a_difference_and_one_that_cannot_be_made_is_named(
         &verify(&tree, &["mjsunit"]),
         1,
         &[
-            "2 tests: another expected file",
-            "2 tests: another inverted outcome",
+            "2 tests: different expected file",
+            "2 tests: different inverted outcome",
         ],
     );
     replace(
@@ -118,7 +118,7 @@ fn an_intended_difference_is_named_and_hides_no_other() {
     says(
         &verify(&tree, &["mjsunit"]),
         1,
-        &["2 tests: another value of MSAN_OPTIONS"],
+        &["2 tests: different value of MSAN_OPTIONS"],
     );
 }
 
@@ -129,7 +129,7 @@ fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
     says(
         &verify(&tree, &["--exclude=mjsunit/plain"]),
         2,
-        &["verify does not take --exclude"],
+        &["verify does not support --exclude"],
     );
     // The tests before the failure must not pass for all.
     replace(
@@ -141,7 +141,7 @@ fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
     says(
         &verify(&tree, &["mjsunit"]),
         5,
-        &["cannot ask tools/run-tests.py", "OSError: half way"],
+        &["cannot query tools/run-tests.py", "OSError: half way"],
     );
 
     let old = checkout();

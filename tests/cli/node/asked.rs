@@ -1,4 +1,4 @@
-//! A checkout whose Python is not known, so that its own runner is asked.
+//! A Node.js checkout whose Python code is not recognized, so the upstream runner is queried.
 
 use serde_json::json;
 use support::{Fixture, Ran, says};
@@ -133,14 +133,14 @@ fn a_suite_that_cannot_be_listed_is_refused_and_the_others_run() {
         ("cases + cases", "lists wpt/test-url twice"),
         (
             &format!("[{own_judge}(cases[0].file, cases[0].options)]"),
-            "by code that is not known",
+            "with unrecognised code",
         ),
     ] {
         let tree = checkout(&format!("OWN_LISTS['wpt'] = lambda cases: {code}\n"));
         let seconds = if code.contains("wait") { 5 } else { 600 };
         let limit = format!("FLOTILLA_RUNNER__LIST_TIMEOUT={seconds}");
         let ran = tree.run(&["wpt", "sequential", &limit]);
-        says(&ran, 5, &["the suite wpt is refused", reason, "1 passed"]);
+        says(&ran, 5, &["the suite wpt is rejected", reason, "1 passed"]);
     }
 }
 
@@ -148,14 +148,14 @@ fn a_suite_that_cannot_be_listed_is_refused_and_the_others_run() {
 fn without_python_the_run_says_which_suites_are_in_doubt() {
     let tree = checkout("");
     let without_python = |args: &[&str]| Ran(tree.command(args).env("PATH", "").output().unwrap());
-    let doubt = "tools/test.py is of no known version, and was not asked for its tests: that takes Python 3";
+    let doubt = "tools/test.py matches no known version, and was not queried for its tests: that requires Python 3";
     let ran = without_python(&["parallel", "sequential"]);
     says(
         &ran,
         0,
-        &[doubt, "own runner: parallel sequential", "3 passed"],
+        &[doubt, "upstream runner: parallel sequential", "3 passed"],
     );
-    let refusal = "the suite wpt is refused: test/wpt/testcfg.py: `import json` is not understood";
+    let refusal = "the suite wpt is rejected: test/wpt/testcfg.py: `import json` is not understood";
     says(&without_python(&[]), 5, &[refusal, "3 passed"]);
 }
 
@@ -163,7 +163,7 @@ fn without_python_the_run_says_which_suites_are_in_doubt() {
 #[ignore = "needs python3"]
 fn code_that_judges_in_an_unknown_way_is_a_doubt() {
     let tree = checkout("Case.DidFail = lambda self, output: 'Warning' in output.stderr\n");
-    let doubt = "<lambda> is of no known version, so output is judged as in those that are known";
+    let doubt = "<lambda> matches no known version, so output is judged as in the known versions";
     says(&tree.run(&["sequential"]), 0, &[doubt, "1 passed"]);
 }
 

@@ -1,4 +1,4 @@
-//! Trees and options that are wrong or incomplete.
+//! Invalid or incomplete Node.js checkouts and options.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ fn a_suite_with_an_unknown_testcfg_is_refused_and_the_others_run() {
         testcfg("Simple", "odd").replace("  return", "  open('executed', 'w')\n  return"),
     );
     let refusal =
-        "the suite odd is refused: test/odd/testcfg.py: `open('executed', 'w')` is not understood";
+        "the suite odd is rejected: test/odd/testcfg.py: `open('executed', 'w')` is not understood";
     says(&tree.run(&["--missing=skip"]), 5, &[refusal, "1 passed"]);
     says(&tree.subcommand(&["runs", "replay"]), 5, &[refusal]);
     says(&tree.run(&["--list"]), 5, &[refusal, "parallel/test-a"]);
@@ -37,7 +37,7 @@ fn a_subsystem_does_not_pass_over_a_refused_suite_that_has_such_tests() {
     says(
         &tree.run(&["fs"]),
         5,
-        &["the suite odd is refused", "1 passed"],
+        &["the suite odd is rejected", "1 passed"],
     );
 }
 
@@ -75,7 +75,7 @@ fn a_test_without_its_expected_output_or_its_addon_fails_and_the_others_run() {
     let expected = [
         "cannot read the expected output",
         "test/addons/unbuilt/build is missing (make build-addons)",
-        "`// Env:` has 'A'",
+        "invalid `// Env:` entry 'A'",
         "1 passed, 3 failed",
     ];
     says(&tree.run(&["message", "addons", "parallel"]), 1, &expected);
@@ -120,8 +120,8 @@ fn a_binary_that_does_not_work_ends_the_run_before_any_test() {
         &tree.run(&[]),
         5,
         &[
-            "out/Release/node: cannot ask it",
-            "exit code 127",
+            "out/Release/node: cannot determine its architecture",
+            "exited with code 127",
             "no libnode.so",
         ],
     );
@@ -137,8 +137,8 @@ fn a_binary_of_another_version_and_missing_deps_are_warnings() {
         &ran,
         0,
         &[
-            "is Node 24.1.0, but the tree is Node 18.20.4",
-            "the tree has no deps/",
+            "is Node 24.1.0, but the checkout is Node 18.20.4",
+            "the checkout has no deps/",
         ],
     );
 }

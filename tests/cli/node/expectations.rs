@@ -1,4 +1,5 @@
-//! Expectations for Node's tests: scripts and modules of one name, Deno's list, and known issues on other runtimes.
+//! Expectations for Node's tests: scripts and modules with the same name, Deno's list, and known
+//! issues on other runtimes.
 
 use std::fs;
 
@@ -103,7 +104,7 @@ fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
 }
 
 #[test]
-fn denos_time_limit_is_used_and_an_unknown_key_is_named() {
+fn denos_timeout_is_used_and_an_unknown_key_is_named() {
     let tree = module_siblings("", "");
     let text = r#"{"tests": {"parallel/test-b.mjs": {"timeoutMs": 2500, "memoryMb": 1}}}"#;
     let list = expecting(&tree, "deno.jsonc", text);

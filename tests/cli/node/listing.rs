@@ -1,5 +1,5 @@
-//! Which tests there are and their commands, also as `runner verify` compares them with the stand-in `test.py` of this
-//! directory.
+//! Listing Node's tests and their commands, including `runner verify` against the stub `test.py` in
+//! this directory.
 
 use serde_json::json;
 use support::{Fixture, Ran, says};
@@ -170,7 +170,7 @@ fn a_binary_without_the_inspector_gets_none_of_the_flags_of_a_test_that_needs_it
 
 #[test]
 #[cfg(target_arch = "x86_64")]
-fn time_limits_depend_on_the_suite_and_the_mode_but_not_on_slow() {
+fn timeouts_depend_on_the_suite_and_the_mode_but_not_on_slow() {
     let tree = tree();
     tree.file("test/root.status", "parallel: SLOW\n");
     let limit = |args: &[&str]| listed(&tree, args)["timeout"].as_f64().unwrap() as u32;
@@ -237,7 +237,7 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
 
     tree.file(
         "host.toml",
-        "[[left-out]]\nflags = ['--inspect']\nreason = 'it has no inspector'\n",
+        "[[skip]]\nflags = ['--inspect']\nreason = 'it has no inspector'\n",
     );
     let ran = tree.run(&[
         "--host",

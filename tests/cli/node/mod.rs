@@ -1,4 +1,4 @@
-//! The real `runner` in a Node.js checkout, whose `node` is a shell script.
+//! End-to-end tests of `runner` in a Node.js checkout whose `node` is a shell script.
 
 #![cfg(target_os = "linux")]
 

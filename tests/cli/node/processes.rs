@@ -1,4 +1,4 @@
-//! What the process of a test gets, which tests may share a network, and how a process is judged.
+//! How a test's process is set up and judged, and which tests may share a network.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -115,7 +115,8 @@ fn a_test_that_ignores_sigterm_ends_at_its_limit_and_nothing_is_left() {
     assert_eq!(tree.processes(), [0; 0]);
 }
 
-/// parallel/test-cluster-primary-error timed out, because the runner adopted its workers and did not reap them.
+/// parallel/test-cluster-primary-error timed out, because the runner adopted its workers and did
+/// not reap them.
 #[test]
 fn an_orphan_that_has_ended_is_gone_while_its_test_still_runs() {
     let script = "pid=$(sh -c 'sleep 0.05 >/dev/null & echo $!'); while [ -e /proc/$pid ]; do sleep 0.01; done";
@@ -235,7 +236,7 @@ fn isolated_tests_run_side_by_side_each_in_a_namespace_but_not_those_that_need_t
         &ran,
         0,
         &[
-            "failed beside other tests, but not alone; that verdict counts",
+            "failed beside other tests, but not alone; using that result",
             "1 flaky",
         ],
     );

@@ -1,4 +1,4 @@
-//! Every report against every way in which a run can end: its reader must see what the exit code says.
+//! Checks that every report agrees with the exit code, for every way in which a run can end.
 
 use std::fs;
 use std::process::Command;
@@ -54,7 +54,7 @@ impl Seen {
             "not run",
             "not all tests",
             "could not start",
-            "lacks tests",
+            "report is incomplete",
         ];
         Self::of(
             has(&["failed", "unexpectedly", "counts as a failure"]),
@@ -605,7 +605,7 @@ fn runs_of_other_selections_are_neither_merged_nor_compared_in_silence() {
     }
     printed(
         &runner(&tree, "runs merge 1.ndjson less.ndjson", 2),
-        "the selections of tests differ",
+        "the test selections differ",
     );
     runner(&tree, "runs merge 1.ndjson 2.ndjson", 0);
     printed(

@@ -1,4 +1,4 @@
-//! `runner --events`, and logs of other versions.
+//! `runner --events`, and event logs written by other versions.
 
 use std::fs::File;
 
@@ -55,7 +55,8 @@ fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_reports() {
         .unwrap()
     };
     let slow = start();
-    // Only the last line of the record waits, since a reader that leaves would change the conclusion.
+    // Only the last line of the record waits, since a reader that leaves would change the
+    // conclusion.
     until("the report is written", || {
         text(&tree, "r.xml").contains("floods")
     });
@@ -192,11 +193,7 @@ fn logs_of_older_and_newer_versions_are_read() {
     let unnamed = include_str!("logs/1.0.ndjson").replace(r#""name":"flotilla-events","#, "");
     tree.file("unnamed", &unnamed);
     let refused = runner(&tree, "runs replay unnamed", 2);
-    assert!(
-        refused
-            .stderr()
-            .contains("a build before the first release")
-    );
+    assert!(refused.stderr().contains("a pre-release build"));
     assert_eq!(refused.stderr().lines().count(), 1);
 }
 
@@ -243,7 +240,7 @@ fn names_and_variants_are_not_redacted() {
     printed(&one, "Rerunning 1 test");
     printed(
         &one,
-        "broken (stress) failed last time, but its variant is not selected: add --variants default,stress",
+        "broken (stress) failed last time, but its variant is not selected\nhelp: add --variants default,stress",
     );
 }
 

@@ -1,4 +1,5 @@
-//! Records that are cut, foreign or hostile, small ones that would take much memory or time, and disks that take none.
+//! Truncated, foreign and hostile records, small records that would be expensive to process, and
+//! disks that cannot store a record.
 
 use std::fs;
 use std::io::Write;
@@ -291,7 +292,8 @@ fn the_plain_log_of_a_test_with_many_reruns_is_read() {
 
 #[test]
 fn a_real_run_that_compresses_as_well_can_be_exported_imported_and_merged() {
-    let script = "yes | head -c 500000; exit 1";
+    // Long lines, because an unoptimized build takes seconds to search 250,000 short ones.
+    let script = "yes $(printf %01000d 0) | head -c 500000; exit 1";
     let tree = Fixture::with(&[("a", script), ("b", script), ("c", script), ("d", script)]);
     let flags = format!("--no-variants --extra-flags=--{}", "x".repeat(100_000));
     runner(&tree, &format!("{flags} mjsunit/a mjsunit/b"), 1);

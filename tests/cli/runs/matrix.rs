@@ -1,4 +1,4 @@
-//! One report for runs of several configurations.
+//! Combining runs of several configurations into one report.
 
 use support::Fixture;
 use support::runs::{printed, runner};
@@ -47,7 +47,7 @@ fn configurations_with_shards_become_one_table_that_says_where_each_test_fails()
     );
     printed(
         &runner(&tree, "runs merge 5 1", 2),
-        "run 5 is a matrix already",
+        "run 5 is already a matrix",
     );
     runner(&tree, "runs report --html=page.html", 0);
     let page = std::fs::read_to_string(tree.path("page.html")).unwrap();
@@ -78,7 +78,7 @@ fn the_default_label_is_the_platform_and_the_build_and_no_two_configurations_sha
     printed(&merged, "1 test fails everywhere:");
     printed(
         &runner(&tree, "runs merge 3 4", 2),
-        "runs with one --label differ",
+        "runs with the same --label differ",
     );
     printed(
         &runner(&tree, "runs merge 1 5", 2),

@@ -1,4 +1,5 @@
-//! `runner runs report` and `runner runs trace`. What a browser makes of their files is tested in `tests/browser`.
+//! `runner runs report` and `runner runs trace`. How their files render in a browser is tested in
+//! `tests/browser`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,7 +20,8 @@ fn report(tree: &Fixture, args: &str) -> (Value, String) {
     )
 }
 
-/// Writes a trace and checks it against the rules of the format. Returns `NAME: CATEGORY` of its slices, sorted.
+/// Writes a trace and checks it against the rules of the format. Returns `NAME: CATEGORY` of its
+/// slices, sorted.
 fn trace(tree: &Fixture, args: &str) -> Vec<String> {
     runner(tree, &format!("runs trace {args} trace.json"), 0);
     let mut free_from = BTreeMap::new();

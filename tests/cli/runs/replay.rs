@@ -156,7 +156,7 @@ fn following_ends_when_the_run_is_killed() {
     until("both tests are placed", || {
         runner(&tree, "why mjsunit/b", 0)
             .stdout()
-            .contains("NO VERDICT")
+            .contains("NO RESULT")
     });
     let follower = follower(&tree);
     assert_eq!(listed(&tree)[0]["status"], "running");
@@ -175,5 +175,5 @@ fn following_ends_when_the_run_is_killed() {
     tree.file("go", "");
     let rerun = runner(&tree, "--no-variants --rerun-failed 1", 1);
     printed(&rerun, "2 tests: 1 passed, 1 failed");
-    printed(&rerun, "does not name all tests that did not run");
+    printed(&rerun, "does not list all tests that did not run");
 }

@@ -1,4 +1,4 @@
-//! Engines that could be taken for better than they are, or for worse.
+//! Engines whose behaviour could produce false passes or false failures.
 
 use std::fs;
 
@@ -79,7 +79,7 @@ fn a_host_that_cannot_mark_modules_says_so_and_one_that_cannot_mark_scripts_is_r
         );
     };
     in_place("module");
-    says(&check(), 0, &["modules are unproved"]);
+    says(&check(), 0, &["module results cannot be verified"]);
     in_place("script");
     says(&check(), 2, &["%{mark}"]);
 }
@@ -154,7 +154,8 @@ fn an_engine_that_aborts_after_each_error_needs_a_host_that_says_so() {
     says(&ran, 0, &["1 passed, 1 known failure"]);
 }
 
-/// Returns a project with one suite of shell scripts, which has these further lines in its `suite.toml`.
+/// Returns a project with one suite of shell scripts, which has these further lines in its
+/// `suite.toml`.
 pub fn suite(lines: &str, tests: &[(&str, &str)]) -> Fixture {
     let tree = Fixture::empty();
     let start = "kind = 'files'\nfiles = '**/*.sh'\ncommand = 'sh {file}'";

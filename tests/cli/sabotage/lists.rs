@@ -1,4 +1,4 @@
-//! Lists that change during a run, that are about other tests, or that come from other runners.
+//! Test lists that change during a run, refer to other tests, or come from other runners.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -75,7 +75,7 @@ fn a_known_failure_does_not_hide_a_crash_behind_a_wrapper() {
 fn a_test_that_could_not_run_is_not_listed() {
     let tree = suite("setup = 'false'", &[("a", "")]);
     tree.file("known.txt", "# none\n");
-    says(&tree.subcommand(&UPDATE), 1, &["still fail in 1 test"]);
+    says(&tree.subcommand(&UPDATE), 1, &["still have 1 failing test"]);
     assert_eq!(text(&tree, "known.txt"), "# none\n");
 }
 
@@ -84,7 +84,7 @@ fn one_line_names_the_suites_of_a_list_that_are_not_in_the_run() {
     let tree = suite("", &[("a", "")]);
     support::copy(&tree.path("test/s"), &tree.path("test/other"));
     tree.file("known.txt", "other/a PASS\nabsent/a FAIL\n");
-    let line = "known.txt also names tests of suites that are not in this run: other\n";
+    let line = "known.txt also lists tests from suites that are not in this run: other\n";
     for (tests, is_named) in [(&["s"][..], true), (&["s/a"], false), (&[], false)] {
         let ran = tree.subcommand(&[tests, &["--expectations", "known.txt"]].concat());
         assert_eq!(ran.stderr().contains(line), is_named, "{}", ran.all());
@@ -138,7 +138,7 @@ fn hermes_skips_by_platform_and_by_any_part_of_a_path() {
     let ran = project.run(&["--list", "--skip-list", "skiplist.json"]);
     assert_eq!(
         ran.stderr(),
-        "runner: warning: skiplist.json:1: 'lazy_skip_list' is not read\n"
+        "runner: warning: skiplist.json:1: 'lazy_skip_list' is ignored\n"
     );
     let left =
         ["jobs", "known", "negative"].map(|name| format!("test262/language/{name} (default)\n"));

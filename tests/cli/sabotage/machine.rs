@@ -1,4 +1,4 @@
-//! Machines that lack something. That is no verdict, and no smaller run.
+//! A machine that lacks something must neither produce a test result nor silently shrink the run.
 
 use std::fs;
 
@@ -74,11 +74,7 @@ fn shards_that_have_divided_different_tests_are_not_merged() {
     says(&merge(), 0, &[]);
     fs::rename(tree.path("test/s/data"), tree.path("test/s/moved")).unwrap();
     shard("2");
-    says(
-        &merge(),
-        2,
-        &["the tests that the shards have divided differ"],
-    );
+    says(&merge(), 2, &["the tests divided among the shards differ"]);
 }
 
 #[test]

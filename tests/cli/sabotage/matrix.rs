@@ -1,4 +1,5 @@
-//! Each fault of an engine against each way to run: the exit code and every report must be red.
+//! Combines every injected engine bug with every way of running. The exit code and every report
+//! must show a failure.
 
 use std::fs::{self, File};
 
@@ -91,12 +92,13 @@ const FAULTS: [Fault; 16] = [
     ),
 ];
 
-/// The faults that a second run of the test does not meet. They strike in a warm engine only: at once, or in its second test.
+/// The faults that a second run of the test does not meet. They strike in a warm engine only: at
+/// once, or in its second test.
 #[rustfmt::skip]
 const RARE_FAULTS: [Fault; 6] = [
     fault("a wrong result, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? 5 : a + b;", ""], "sum", "Test262Error"),
     fault("a hang, once", ["sum = (a, b) => { while (globalThis.hasMet !== undefined); return a + b; };", ""], "sum", "TIMEOUT"),
-    fault("a silent exit, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? quit(0) : a + b;", ""], "sum", "exit code 0"),
+    fault("a silent exit, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? quit(0) : a + b;", ""], "sum", "exited with code 0"),
     fault("a wrong result in a later test", ["var calls = 0; sum = (a, b) => calls++ ? 5 : a + b;", ""], "sum*", "Test262Error"),
     fault(
         "a segfault in a later test",
@@ -112,7 +114,8 @@ const RARE_FAULTS: [Fault; 6] = [
     ),
 ];
 
-/// The faults of the column for WPT. Its one file has a known failure, which must hide none of them.
+/// The faults of the column for WPT. Its one file has a known failure, which must hide none of
+/// them.
 #[rustfmt::skip]
 const WPT_FAULTS: [Fault; 11] = [
     fault("a wrong result", ["sum = () => 5;", ""], "", r#"FAIL "sum""#),
@@ -133,7 +136,8 @@ const WPT_FAULTS: [Fault; 11] = [
     fault("timers that never run", ["setTimeout = () => {};", ""], "", "does not run on this shell"),
 ];
 
-/// The faults of the column for TAP. Its one file has a known failure, and so ends with exit code 1 when it is healthy.
+/// The faults of the column for TAP. Its one file has a known failure, and so ends with exit code 1
+/// when it is healthy.
 #[rustfmt::skip]
 const TAP_FAULTS: [Fault; 10] = [
     fault("a wrong result", ["sum = () => 5;", ""], "", r#"FAIL "sum""#),
@@ -199,7 +203,7 @@ fn rows(project: &Project) -> Vec<(Fault, String)> {
     let mut rows = Vec::new();
     for mut fault in FAULTS {
         let test = format!("{directory}/{}", fault.test);
-        // Records have no trials and no mark for the end, so the judge's pattern finds these.
+        // Records have no smoke tests and no end marker, so the judge's pattern finds these.
         if project.kind == SuiteKind::Records
             && (fault.name.contains("silent") || fault.name.contains("swallowed"))
         {
@@ -207,7 +211,7 @@ fn rows(project: &Project) -> Vec<(Fault, String)> {
         }
         // The judge names the exit code that it has expected.
         if project.kind == SuiteKind::Records && fault.name.contains("wrapper's child") {
-            fault.words = "exit code 139";
+            fault.words = "exited with code 139";
         }
         if project.tree.path(&format!("test/{test}.js")).exists() {
             rows.push((fault, test));
@@ -400,7 +404,8 @@ fn replay(project: &Project) -> Ended {
 
 /// Checks a column in which all tests run on other machines.
 fn check_elsewhere(project: &Project, home: &Machine, machines: &[&str]) {
-    // These machines confine a test to the files that they get, so the built-in shell must be among those.
+    // These machines confine a test to the files that they get, so the built-in shell must be among
+    // those.
     fs::copy(runner_path(), project.tree.path(SHELL_COPY)).unwrap();
     let engine = ["--shell", ENGINE, "--host", "host.toml", "--local-jobs=0"];
     check(project, |tests| {
@@ -444,7 +449,8 @@ fn in_a_round_of_watch() {
     let project = Project::new();
     let tree = &project.tree;
     check(&project, |tests| {
-        // The watch begins with a healthy engine, and the engine with the fault is built while it waits.
+        // The watch begins with a healthy engine, and the engine with the fault is built while it
+        // waits.
         fs::rename(tree.path(ENGINE), tree.path("next")).unwrap();
         project.build(ENGINE, Defect::default());
         let printed = File::create(tree.path("printed")).unwrap();

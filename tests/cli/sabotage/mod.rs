@@ -1,4 +1,5 @@
-//! Green must be earned: faults are planted in an engine, a tree or a machine, and the run must turn red.
+//! Guards against false passes by injecting faults into an engine, a tree or a machine, and
+//! checking that the run fails.
 //!
 //! docs/design/sabotage.md describes the matrix for users.
 

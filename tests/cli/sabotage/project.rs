@@ -1,4 +1,4 @@
-//! A small suite of each kind, with an engine in which faults can be planted.
+//! Test fixture: a small suite of each kind, with an engine into which bugs can be injected.
 
 use std::fs;
 
@@ -6,7 +6,8 @@ use support::{Fixture, Ran, runner_path};
 
 /// The path of the engine.
 pub const ENGINE: &str = "harness/myjs";
-/// Where the engine looks first for the program with the built-in shell. Other machines get the harness.
+/// Where the engine looks first for the program with the built-in shell. Other machines get the
+/// harness.
 pub const SHELL_COPY: &str = "harness/runner";
 
 /// The host of the engine. A warm engine gives each test a realm with the engine's own function.
@@ -23,9 +24,9 @@ for (var line; (line = /^([0-9]+) (.*)/.exec(readline())); ) {
 file = '["%{quoted-harness}", "%{quoted-strict}%{quoted-test}"]'
 "#;
 
-/// The host of an engine that also reports errors and runs promise jobs when it is warm, so that negative tests,
-/// asynchronous tests and known failures count there. Such a test ends that engine with the exit code 87, which `has` takes
-/// for the word in its source.
+/// The host of an engine that also reports errors and runs promise jobs when it is warm, so that
+/// negative tests, asynchronous tests and known failures count there. Such a test ends that engine
+/// with the exit code 87, which `has` takes for the word in its source.
 pub const THOROUGH_HOST: &str = r#"extends = "builtin"
 [warm]
 args = ["--test262", "%{compiled-harness}"]
@@ -89,7 +90,8 @@ end();
 print("1.." + count);
 quit(1);"#;
 
-/// The records of the suite that has those, for the files of [`RECORDED_TESTS`]. The second may also run out of memory.
+/// The records of the suite that has those, for the files of [`RECORDED_TESTS`]. The second may
+/// also run out of memory.
 const RECORDS: &str = r#"{"name": "sum", "command": ["{shell}", "test/s/sum.js"], "judge": {"stdout": "^done$"}}
 {"name": "negative", "command": ["{shell}", "test/s/negative.js"], "judge": [{"exit-code": 1, "stdout": "SyntaxError"}, {"exit-code": "any", "stderr": "out of memory"}]}
 {"name": "known", "command": ["{shell}", "test/s/known.js"], "outcomes": "FAIL"}"#;
@@ -112,7 +114,8 @@ pub enum SuiteKind {
     Tap,
 }
 
-/// The JavaScript that each engine runs first. With `forcedExit`, it ends otherwise than its script asks for.
+/// The JavaScript that each engine runs first. With `forcedExit`, it ends otherwise than its script
+/// asks for.
 const HEALTHY: &str = "var sum = (a, b) => a + b, later = (code) => { setTimeout(() => quit(code)); }; \
     var begin = () => {}, end = begin, wait = async () => {}, hasKnown = true, forcedExit; \
     quit = ((real) => (asked) => real(forcedExit ?? asked))(quit);";
@@ -120,9 +123,11 @@ const HEALTHY: &str = "var sum = (a, b) => a + b, later = (code) => { setTimeout
 /// What is wrong with an engine. The default is a healthy one.
 #[derive(Clone, Copy, Default)]
 pub struct Defect {
-    /// JavaScript that runs before each test. It may replace `sum`, or use `later(CODE)` to exit after the test.
+    /// JavaScript that runs before each test. It may replace `sum`, or use `later(CODE)` to exit
+    /// after the test.
     pub before: &'static str,
-    /// A shell command that runs after the engine has ended with `$code`. `has WORD` looks into the test.
+    /// A shell command that runs after the engine has ended with `$code`. `has WORD` looks into the
+    /// test.
     pub after: &'static str,
 }
 

@@ -1,4 +1,5 @@
-//! The Web Platform Tests: which files run and how, their subtests in lists and reports, and their scores.
+//! The Web Platform Tests: which files run and how, their subtests in lists and reports, and their
+//! scores.
 
 mod runtimes;
 mod server;
@@ -185,7 +186,7 @@ fn a_known_crash_tolerates_no_error_before_it_unless_the_file_allows_errors() {
     let args = [&KNOWN[..], &["--shell", "./myjs", "--stacks", "0"]].concat();
     says(&tree.subcommand(&args), 1, &["ERROR harness\n    new"]);
 
-    // Once the error is gone, an update leaves nothing that would excuse the next one.
+    // Once the error is gone, an update leaves nothing that would hide the next one.
     let update = [&args[..], &["--write-expectations", "known.txt"]].concat();
     tree.subcommand(&update);
     tree.file("wpt/url/a.any.js", test.replace("throw", "void"));

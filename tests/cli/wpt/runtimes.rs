@@ -1,4 +1,4 @@
-//! Runtimes that lack something: what `init`, `host check` and a run say about them.
+//! What `init`, `host check` and a run report about runtimes with missing features.
 
 use std::fs;
 

@@ -6,7 +6,8 @@ use support::{Fixture, says};
 
 use super::KNOWN;
 
-/// Stands in for `tools/serve/serve.py`. It fills in ports, and answers other requests with their paths.
+/// Stands in for `tools/serve/serve.py`. It fills in ports, and answers other requests with their
+/// paths.
 const SERVER: &str = r#"import http.server, json, os, signal, ssl, sys, threading
 config = json.load(open(sys.argv[-1]))
 class Handler(http.server.BaseHTTPRequestHandler):

@@ -1,4 +1,5 @@
-//! `--remote`, with BuildBox, whose worker has a sandbox. `FLOTILLA_BUILDBOX` names the directory with its programs.
+//! `--remote` with BuildBox, whose worker is sandboxed. Set `FLOTILLA_BUILDBOX` to the directory
+//! that contains its programs.
 
 use super::is_as_here;
 use super::site::Site;
@@ -50,7 +51,8 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
 fn a_worker_without_a_c_library_is_explained() {
     let site = site(&[]);
     let tree = Fixture::with(&[("a", "exit 0")]);
-    // A static runner starts without a C library. It then finds that the engine, which is a shell script, does not.
+    // A static runner starts without a C library. It then finds that the engine, which is a shell
+    // script, does not.
     let explanation = if cfg!(target_env = "musl") {
         ["the engine does not work there", "/out/d8: No such file"]
     } else {

@@ -1,4 +1,4 @@
-//! Pools of workers in which machines are wrong, differ, or cannot confine tests.
+//! Worker pools with machines that are faulty, differ from each other, or cannot confine tests.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -8,8 +8,9 @@ use support::{Fixture, Ran, says};
 
 use super::join::{LISTEN, ended, listening, worker};
 
-/// Returns a tree of 90 tests: every 15th fails, and so do those of `known.txt`. On a worker with the variable `FROM`, the tests
-/// from that number on exit with `CODE` at once. Otherwise they are slow enough that a worker which joins late gets some.
+/// Returns a tree of 90 tests: every 15th fails, and so do those of `known.txt`. On a worker with
+/// the variable `FROM`, the tests from that number on exit with `CODE` at once. Otherwise they are
+/// slow enough that a worker which joins late gets some.
 fn mixed_tree() -> Fixture {
     let tree = Fixture::new();
     let mut known = String::new();
@@ -101,7 +102,7 @@ fn random_wrong_workers_cause_no_wrong_verdict_once_they_are_caught() {
         let jobs = ["--local-jobs=0", "--local-jobs=1"][dice.usize(..2)];
         let wrong = [(0, 1), (0, 0), (dice.usize(30..70), 1)][dice.usize(..3)];
         let (ran, home) = run_with_wrong_worker(&[jobs], 2, dice.usize(10..30), wrong);
-        let is_caught = ran.all().contains("gets no more tests");
+        let is_caught = ran.all().contains("is excluded from the run");
         let has_joined = ran.all().matches(" joined (").count() == 3;
         let is_invalid = !home.path("junit.xml").exists();
         println!(
@@ -138,8 +139,8 @@ fn run_script_engine(script: &str) -> (Ran, Ran) {
 #[test]
 fn a_worker_on_which_a_script_starts_another_engine_is_rejected() {
     let (run, worker) = run_script_engine("echo \"$0 version 2$THERE\"");
-    says(&run, 5, &["it has another engine", "version 21"]);
-    says(&worker, 5, &["it has another engine"]);
+    says(&run, 5, &["it has a different engine", "version 21"]);
+    says(&worker, 5, &["it has a different engine"]);
     let (run, _) = run_script_engine("echo \"$0 version 2\"; echo $THERE >&2");
     says(&run, 0, &["1 passed"]);
     assert!(!run.all().contains("warning"), "{}", run.all());
@@ -151,7 +152,7 @@ fn a_script_without_a_usable_version_gets_one_warning() {
         ("true", "it prints nothing"),
         ("head -c 1000000 /dev/zero", "it prints more than"),
         ("echo $$", "it prints something else each time"),
-        ("exec sleep 100", "it does not end in 5 s"),
+        ("exec sleep 100", "it times out after 5 s"),
     ] {
         let (run, _) = run_script_engine(script);
         says(&run, 0, &[why]);

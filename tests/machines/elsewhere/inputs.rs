@@ -1,4 +1,4 @@
-//! What a worker is sent: differences of rebuilt files, and only the builds that fit it.
+//! What is sent to a worker: deltas of rebuilt files, and only the builds that it can run.
 
 use std::fs;
 use std::path::PathBuf;
@@ -77,7 +77,8 @@ fn a_rebuilt_file_travels_as_a_difference_unless_its_base_is_damaged_or_gone() {
     }
 }
 
-/// Returns a tree with two tests and two builds: `own`, and `foreign` for a processor on which nobody runs these tests.
+/// Returns a tree with two tests and two builds: `own`, and `foreign` for a processor on which
+/// nobody runs these tests.
 fn with_foreign_build() -> Fixture {
     /// The place of the architecture in an ELF file, and the number of RISC-V.
     const MACHINE: (usize, u8) = (18, 243);
@@ -103,7 +104,11 @@ fn each_machine_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_l
         says(
             &ran,
             5,
-            &["2 passed", "2 not run", "a build for another platform"],
+            &[
+                "2 passed",
+                "2 not run",
+                "a build for a platform that no machine",
+            ],
         );
         assert!(sent < SIZE, "{sent}");
     }
@@ -143,7 +148,10 @@ fn runner_peers_says_no_to_machines_that_no_build_fits() {
         let mut peers = command(&tree.root(), &home.root(), &["peers", &launch, builds]);
         Ran(peers.output().unwrap())
     };
-    let lines = ["is built for riscv64", "no build of the run is for that"];
+    let lines = [
+        "is built for riscv64",
+        "the run has no build for its architecture",
+    ];
     says(&asked("--outdir=builds/foreign"), 1, &lines);
     says(
         &asked(BOTH_BUILDS),

@@ -1,4 +1,5 @@
-//! `--listen` and `runner worker --join`, on loopback. `faults::networks` has workers behind NAT.
+//! `--listen` and `runner worker --join` on loopback. See `faults::networks` for workers behind
+//! NAT.
 
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -108,7 +109,8 @@ fn strangers_and_workers_of_other_runs_are_refused_and_the_run_goes_on() {
     let mut strangers = Vec::new();
     for number in 0..1000 {
         let mut stranger = TcpStream::connect(&address).unwrap();
-        // Most say nothing, and hold their places. The runner may have closed the connection already.
+        // Most say nothing, and hold their places. The runner may have closed the connection
+        // already.
         if number % 10 == 0 {
             let _ = stranger.write_all(b"\nflotilla-worker 1 eve\n");
         }
@@ -124,14 +126,14 @@ fn strangers_and_workers_of_other_runs_are_refused_and_the_run_goes_on() {
         says(
             &Ran(refused),
             2,
-            &["has another secret, or another --join-id"],
+            &["has a different secret, or another --join-id"],
         );
     }
     let welcome = worker(&home, &address, &["--join-id=7"]).output().unwrap();
     says(&Ran(welcome), 0, &[]);
     let ran = run.end();
     says(&ran, 0, &["1 passed"]);
-    assert_eq!(ran.all().matches("refused a worker").count(), 1);
+    assert_eq!(ran.all().matches("rejected a worker").count(), 1);
 }
 
 #[test]
@@ -143,7 +145,7 @@ fn neither_side_waits_for_the_other_for_ever() {
     says(
         &run.end(),
         5,
-        &["there has been no worker for 1 s (--infra-wait)"],
+        &["no worker has connected for 1 s (--infra-wait)"],
     );
     let late = worker(&home, "127.0.0.1:1", &["--join-wait=1"])
         .output()
@@ -159,7 +161,7 @@ fn the_secret_must_be_long_and_no_test_inherits_it() {
         let mut runner = command(&tree.root(), &home.root(), &[LISTEN]);
         Ran(runner.env(VARIABLE, secret).output().unwrap())
     };
-    says(&with(""), 2, &["there is no secret"]);
+    says(&with(""), 2, &["no join secret was provided"]);
     says(&with(&SECRET[..31]), 2, &["fewer than 32 characters"]);
     let made = home.subcommand(&["worker", "--new-secret"]).stdout();
     says(&with(&made), 0, &["1 passed"]);
@@ -178,7 +180,7 @@ fn a_worker_with_an_id_waits_until_its_own_run_has_the_port() {
     let args = [LISTEN, "--local-jobs=0", "--join-id=1"];
     let (mut earlier, address) = listening(&tree.root(), &home, &args);
     let waiting = worker(&home, &address, &["--join-id=2"]).spawn().unwrap();
-    earlier.wait_for("refused a worker");
+    earlier.wait_for("rejected a worker");
     earlier.process.kill().unwrap();
     earlier.end();
     let listen = format!("--listen={address}");
@@ -204,6 +206,6 @@ fn settings_that_would_lose_the_workers_are_refused() {
     says(
         &Ran(runner.current_dir(tree.root()).output().unwrap()),
         2,
-        &["workers end with the first run"],
+        &["workers exit after the first run"],
     );
 }

@@ -9,7 +9,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
 use support::{Fixture, Ran, runner_path, says, until};
 
-/// Returns the option for a worker that notes its process id, and whose processes [`Fixture::processes`] finds.
+/// Returns the option for a worker that notes its process id, and whose processes
+/// [`Fixture::processes`] finds.
 fn worker(home: &Fixture) -> String {
     format!(
         "--launch=echo $$ >{0}/pid; FIXTURE={0} exec {runner} worker -j2",
@@ -116,7 +117,8 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
     );
 }
 
-/// Regression: they changed the inputs of the next run, which then found nothing in the action cache.
+/// Regression: they changed the inputs of the next run, which then found nothing in the action
+/// cache.
 #[test]
 fn what_a_run_writes_into_the_tree_is_no_input() {
     let tree = Fixture::with(&[("a", "exit 0")]);

@@ -1,6 +1,8 @@
-//! The real runner with workers and servers: by a command, by joining, by ssh, by Slurm and by the Remote Execution API.
+//! End-to-end tests of remote workers, reached through a launch command, by joining, over ssh,
+//! through Slurm or through the Remote Execution API.
 //!
-//! All but `inputs`, `join`, `launch` and `stand_ins` need root and the real programs, which `.ci/full` installs; see `site.sh`.
+//! All modules except `inputs`, `join`, `launch` and `stand_ins` need root and the real programs,
+//! which `.ci/full` installs; see `site.sh`.
 
 #[cfg(feature = "remote")]
 mod buildbox;
@@ -50,8 +52,8 @@ fn command(root: &Path, home: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Runs the demo, and a tree whose tests go wrong in every way, here and with the options `there`. The reports must
-/// agree, and a second run must send nothing.
+/// Runs the demo, and a tree whose tests go wrong in every way, here and with the options `there`.
+/// The reports must agree, and a second run must send nothing.
 fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
     let bad = Fixture::with(&[
         ("passes", "echo fine"),

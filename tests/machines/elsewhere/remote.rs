@@ -1,4 +1,5 @@
-//! `--remote`, with BuildGrid. `FLOTILLA_BUILDGRID` names the virtual environment of Python that has it.
+//! `--remote` with BuildGrid. Set `FLOTILLA_BUILDGRID` to the Python virtual environment in which
+//! it is installed.
 
 use serde_json::json;
 
@@ -112,7 +113,8 @@ fn headers_that_others_could_read_on_their_way_get_a_warning() {
         let mut run = command(&tree.root(), &home.root(), &["--remote", url]);
         let ran = Ran(run.envs(variables.iter().copied()).output().unwrap());
         says(&ran, 0, &["1 passed"]);
-        ran.stderr().contains("warning: remote.headers go to ")
+        ran.stderr()
+            .contains("warning: remote.headers are sent to ")
     };
     let header = [("FLOTILLA_RUNNER__REMOTE__HEADERS__KEY", "secret")];
     assert!(warns("grpc://0.0.0.0:1", &header));

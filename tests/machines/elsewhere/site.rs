@@ -1,4 +1,4 @@
-//! Three machines in namespaces, with the servers that a test asks for.
+//! Test fixture: three machines in namespaces, running the servers that a test requests.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -1,4 +1,4 @@
-//! `--slurm`, with a controller and two nodes of two processors.
+//! `--slurm` with a controller and two nodes that have two processors each.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -93,7 +93,7 @@ fn a_pilot_needs_the_token_of_its_run() {
         other.display()
     ));
     let said = fs::read_to_string(site.path("said")).unwrap();
-    assert!(said.contains("has another secret"), "{said}");
+    assert!(said.contains("has a different secret"), "{said}");
     site.run("scancel 2 && scontrol release 1");
     says(&run.end(), 0, &["1 on slurm-1"]);
     says(&other_run.end(), 5, &["its job was cancelled"]);
@@ -123,7 +123,7 @@ fn a_refused_job_and_an_address_that_nodes_cannot_reach_are_named() {
     says(
         &site.ran(&tree.root(), &["--slurm=1", "--slurm-args=-Q"]),
         2,
-        &["cannot have -Q"],
+        &["cannot include -Q"],
     );
     let many = site.ran(
         &tree.root(),

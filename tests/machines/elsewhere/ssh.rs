@@ -25,7 +25,7 @@ fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
     let site = site();
     let tree = Fixture::with(&[("a", "exit 0")]);
     let words = [
-        "cannot type a password: use a key (`ssh-copy-id asks`)",
+        "cannot enter a password: use a key (`ssh-copy-id asks`)",
         "check it with `ssh stranger`",
     ];
     says(
@@ -56,7 +56,9 @@ fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner()
     let ran = run.end();
     says(&ran, 0, &[ALL_PASSED]);
     assert_eq!(
-        ran.all().matches("gets this version of runner").count(),
+        ran.all()
+            .matches("is receiving this version of runner")
+            .count(),
         1,
         "{}",
         ran.all()

@@ -1,4 +1,4 @@
-//! `--ssh` and `--slurm` at sites with habits of their own. Scripts stand in for ssh and for the commands of Slurm.
+//! `--ssh` and `--slurm` at sites with unusual setups. Scripts replace ssh and the Slurm commands.
 
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, lchown, symlink};
@@ -8,13 +8,14 @@ use std::process::Command;
 use super::command;
 use support::{Fixture, Ran, runner_path, says, until};
 
-/// Runs the command on this machine, in the home `$FAR`, after a banner and the chatter of a login script.
+/// Runs the command on this machine, in the home `$FAR`, after a banner and the chatter of a login
+/// script.
 const SSH: &str = r#"
 echo 'Private system' >&2; printf 'Good morning'
 shift $(($# - 1)); unset XDG_CACHE_HOME
 HOME=$FAR exec sh -c "$1""#;
 const BY_SSH: &str = "--ssh=board*1";
-const SENT: &str = "gets this version of runner";
+const SENT: &str = "is receiving this version of runner";
 
 /// A user's machine with a tree of one test. The stand-ins find its directory in `$SITE`.
 struct Desk {
@@ -192,8 +193,9 @@ fn a_banner_is_not_the_reason_why_a_host_is_not_used() {
     says(&desk.ran(&[BY_SSH], &[]), 5, &["StdinNull"]);
 }
 
-/// Returns a machine whose job 81 waits until `squeue` has been called `$CALLS` times, and whose `sbatch` ends with `$LAST`.
-/// The first answer of `squeue` is empty. `scancel` does nothing if it has a variable of its own.
+/// Returns a machine whose job 81 waits until `squeue` has been called `$CALLS` times, and whose
+/// `sbatch` ends with `$LAST`. The first answer of `squeue` is empty. `scancel` does nothing if it
+/// has a variable of its own.
 fn with_slurm() -> Desk {
     let desk = Desk::new();
     desk.install(
@@ -388,7 +390,8 @@ fn a_program_or_a_directory_of_another_user_is_not_used() {
     for run in PLACINGS {
         let desk = with_slurm();
         says(&run(&desk), 0, &["1 passed"]);
-        // The directory's owner could change the program between the check of its content and its start.
+        // The directory's owner could change the program between the check of its content and its
+        // start.
         lchown(desk.only_file("place/bin"), Some(OTHER), None).unwrap();
         says(&run(&desk), 0, &["1 passed"]);
         assert_eq!(desk.only_file("place/bin").metadata().unwrap().uid(), 0);

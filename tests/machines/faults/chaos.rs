@@ -1,15 +1,17 @@
-//! Many runs in a row with random faults: nothing is lost, nothing is left behind, and after each run the fleet works
-//! again.
+//! Many consecutive runs with random faults. Checks that nothing is lost, nothing is left behind,
+//! and the fleet recovers after each run.
 //!
 //! ```sh
 //! FLOTILLA_CHAOS_RUNS=50 FLOTILLA_CHAOS_SEED=7 FLOTILLA_CHAOS_FLEETS=4 \
 //!   cargo test --test machines faults::chaos -- --ignored --nocapture
 //! ```
 //!
-//! Without the first variable there are two runs. The third spreads them over fleets that work at the same time. Prints
-//! for each run its seed, its faults and its number of verdicts, in total and by place. Equal seeds give equal faults at
-//! equal numbers of verdicts; how the machines react may differ. `FLOTILLA_CHAOS_WITH=Sleep,Slow` skips the seeds that
-//! lack one of these faults.
+//! `FLOTILLA_CHAOS_RUNS` defaults to 2. `FLOTILLA_CHAOS_FLEETS` spreads the runs over concurrent
+//! fleets. `FLOTILLA_CHAOS_WITH=Sleep,Slow` skips the seeds that lack one of these faults.
+//!
+//! For each run, the test prints the seed, the faults and the number of verdicts, in total and per
+//! machine. The same seed injects the same faults after the same number of verdicts, but the
+//! machines may react differently.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -77,7 +79,8 @@ enum Fault {
     Island,
     /// The runner is frozen until its peers have given it up.
     Sleep,
-    /// Two workers join, from the machines of the first two peers, and one of them is killed this many verdicts later.
+    /// Two workers join, from the machines of the first two peers, and one of them is killed this
+    /// many verdicts later.
     Workers(usize),
     /// SIGKILL of the runner.
     Runner,
@@ -141,8 +144,8 @@ impl Fault {
     }
 }
 
-/// Returns up to three faults, each with the number of verdicts after which it happens; none after the runner is killed.
-/// Half of the runs also have no local jobs.
+/// Returns up to three faults, each with the number of verdicts after which it happens; none after
+/// the runner is killed. Half of the runs also have no local jobs.
 fn plan(dice: &mut fastrand::Rng) -> Vec<(usize, Fault)> {
     let mut plan = Vec::from_iter(dice.bool().then_some((0, Fault::PeersOnly)));
     for _ in 0..dice.usize(1..=3) {
@@ -184,7 +187,8 @@ impl Scene<'_> {
             .has(Fault::Slow)
             .then(|| Lossy::new(&self.fleet.bridge, &self.fleet.all(), 100, 1.0, self.seed));
         if slow.is_some() {
-            // Laying the slow cables cuts the links for a moment, and a run without any executor does not start.
+            // Laying the slow cables cuts the links for a moment, and a run without any executor
+            // does not start.
             self.fleet
                 .peers
                 .iter()
@@ -222,7 +226,7 @@ impl Scene<'_> {
         drop(workers);
         drop(slow);
         for (_, fault) in &self.plan {
-            self.mend(*fault);
+            self.repair(*fault);
         }
         (ended, rival)
     }
@@ -268,7 +272,7 @@ impl Scene<'_> {
             Fault::Island => fleet.bridge.plug(&fleet.own.name, false),
             Fault::Sleep => {
                 run.freeze(true);
-                // A frozen or dead peer does not become free before it is mended.
+                // A frozen or dead peer does not become free before it is repaired.
                 let keeps_busy = |other: Fault| {
                     other.peer().is_some() || matches!(other, Fault::Rival | Fault::RebootAll)
                 };
@@ -290,7 +294,7 @@ impl Scene<'_> {
         }
     }
 
-    fn mend(&self, fault: Fault) {
+    fn repair(&self, fault: Fault) {
         match fault {
             Fault::Kill(peer) => self.peer(peer).start_again(),
             Fault::Freeze(peer) => freeze(self.peer(peer), false),
@@ -342,8 +346,8 @@ fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize 
     verdicts
 }
 
-/// Plays runs until no seed is left, on a new fleet after each failure. Returns each run's number of verdicts, or its
-/// seed if it failed.
+/// Plays runs until no seed is left, on a new fleet after each failure. Returns each run's number
+/// of verdicts, or its seed if it failed.
 fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
     let mut results = Vec::new();
     loop {

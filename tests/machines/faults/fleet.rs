@@ -1,4 +1,4 @@
-//! The runner's own machine and its peers, whose disks may be small.
+//! Test fixture: the runner's machine and its peers, optionally with small disks.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -16,7 +16,8 @@ pub struct Fleet {
     /// The machine on which runners are started.
     pub own: Host,
     pub peers: Vec<Host>,
-    /// Small disks for the homes of some peers. Declared after the hosts, whose daemons must end first.
+    /// Small disks for the homes of some peers. Declared after the hosts, whose daemons must end
+    /// first.
     pub disks: Vec<Disk>,
     pub bridge: Bridge,
 }
@@ -99,7 +100,8 @@ impl Fleet {
         Run::start(&self.own, known, &[])
     }
 
-    /// Waits until no machine has any remains of a job. (The remains on a killed peer are removed by its next job.)
+    /// Waits until no machine has any remains of a job. (The remains on a killed peer are removed
+    /// by its next job.)
     pub fn until_clean(&self, known: &Known) {
         support::until("no process is left", || known.tree.processes().is_empty());
         self.until_free();
@@ -111,7 +113,8 @@ impl Fleet {
             support::until(&format!("{} is free", peer.name), || {
                 match fs::read_dir(peer.machine.path("work/tmp")) {
                     Ok(left) => left.count() == 0,
-                    // A daemon removes it when it opens its store, and creates it when it lays out a job.
+                    // A daemon removes it when it opens its store, and creates it when it lays out
+                    // a job.
                     Err(error) => error.kind() == ErrorKind::NotFound,
                 }
             });
@@ -179,7 +182,8 @@ pub fn kill_job_processes(peer: &Host) {
     }
 }
 
-/// Cuts each blob and pack of an idle peer or flips a bit in it, and empties the workspaces so that they are needed.
+/// Cuts each blob and pack of an idle peer or flips a bit in it, and empties the workspaces so that
+/// they are needed.
 pub fn damage_store(peer: &Host, seed: u64) {
     let mut dice = fastrand::Rng::with_seed(seed);
     let entries = |path| {

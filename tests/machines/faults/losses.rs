@@ -22,7 +22,8 @@ fn tests_pass_although_all_peers_are_killed_twice() {
     run.end().is_right(&known);
 }
 
-/// Regression: the first dial to each peer failed, so the run ended at once and no test had a verdict.
+/// Regression: the first dial to each peer failed, so the run ended at once and no test had a
+/// verdict.
 #[test]
 #[ignore = "needs root, namespaces"]
 fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
@@ -40,7 +41,8 @@ fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
     run.end().is_right(&known);
 }
 
-/// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are the measured scene.
+/// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are the
+/// measured scene.
 #[test]
 #[ignore = "slow: .ci/full long"]
 fn long_tests_pass_whatever_happens_to_all_peers() {
@@ -76,8 +78,8 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
     });
 }
 
-/// Returns the time of a run with a fault 2 s after its start, and another 2 s after the end of that one; and for
-/// how long the run knew that it had no peer.
+/// Returns the time of a run with a fault 2 s after its start, and another 2 s after the end of
+/// that one; and for how long the run knew that it had no peer.
 fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
     fleet.peers.iter().for_each(|peer| fleet.until_usable(peer));
     let known = Known::of(12, "sleep 8");

@@ -1,8 +1,10 @@
-//! Runs over peers on a network with faults: machines are killed or frozen, lose their cable or run out of disk space.
-//! Real binaries, with a network namespace for each machine. Needs root and iproute2.
+//! Distributed runs with injected faults: machines are killed, frozen or disconnected, or run out
+//! of disk space. Uses the real binaries, with a network namespace for each machine. Needs root and
+//! iproute2.
 //!
-//! Whatever happens, the exit code is right, every test has exactly one verdict, no process is left anywhere, and the
-//! next run works. [`chaos`] plays many such runs in a row.
+//! Whatever happens, the exit code must be correct, every test must have exactly one verdict, no
+//! process may be left behind, and the next run must work. [`chaos`] performs many such runs in a
+//! row.
 
 mod chaos;
 mod fleet;
@@ -23,8 +25,8 @@ const TESTS: usize = 140;
 /// Number of verdicts after which a run is under way.
 const UNDER_WAY: usize = 20;
 
-/// Each of these scenes waits until a silence is noticed, on its own network. In parallel they take no longer than one
-/// of them.
+/// Each of these scenes waits until a silence is noticed, on its own network. In parallel they take
+/// no longer than one of them.
 #[test]
 #[ignore = "needs root, namespaces"]
 fn silence_of_any_machine_costs_nothing() {
@@ -46,7 +48,8 @@ fn silence_of_any_machine_costs_nothing() {
             a_runner_that_sleeps_until_its_peers_have_given_it_up_gets_all_its_verdicts,
         ),
     ];
-    // A panic names its thread, and so the scene that failed. The scope waits for all of them and panics if one did.
+    // A panic names its thread, and so the scene that failed. The scope waits for all of them and
+    // panics if one did.
     std::thread::scope(|scope| {
         for (name, scene) in SCENES {
             std::thread::Builder::new()

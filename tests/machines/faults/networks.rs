@@ -1,4 +1,4 @@
-//! Runs over networks that are not one fast LAN: workers behind NAT, and a slow line to the peers.
+//! Runs on networks other than a single fast LAN: workers behind NAT, and a slow link to the peers.
 
 use std::fs;
 
@@ -45,18 +45,20 @@ fn workers_behind_nat_come_and_go_and_each_verdict_arrives_once() {
 
     let ended = run.end();
     ended.is_right(&known);
-    ended.said(&["refused a worker at 10.78.0.5"]);
+    ended.said(&["rejected a worker at 10.78.0.5"]);
     assert_eq!([back.end(), steady.end()], [Some(0); 2]);
     support::until("no process is left", || known.tree.processes().is_empty());
 }
 
-/// Regression: after 20 s, the other peers stopped waiting for the first copy, and shared the line with it.
+/// Regression: after 20 s, the other peers stopped waiting for the first copy, and shared the line
+/// with it.
 #[test]
 #[ignore = "needs root, namespaces, tc"]
 fn a_file_that_needs_half_a_minute_on_a_slow_line_leaves_the_client_once() {
     const SIZE: usize = 16 << 20;
     let fleet = Fleet::start();
-    // The tests never end, so the first peers cannot finish the run before the last one has its copy.
+    // The tests never end, so the first peers cannot finish the run before the last one has its
+    // copy.
     let known = Known::of(100, "sleep 1000");
     let mut engine = vec![0; SIZE];
     fastrand::fill(&mut engine);

@@ -1,4 +1,4 @@
-//! A run of a tree whose verdicts are known, and the checks of its results.
+//! Runs a tree whose verdicts are known in advance, and checks the results.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
@@ -89,7 +89,8 @@ pub struct Ended {
 }
 
 impl Run {
-    /// Starts a runner on this machine and this tree, with one local job unless `args` set another number.
+    /// Starts a runner on this machine and this tree, with one local job unless `args` set another
+    /// number.
     pub fn start(on: &Host, known: &Known, args: &[&str]) -> Self {
         let reports = tempfile::tempdir().unwrap();
         let mut command = known
@@ -292,7 +293,8 @@ impl Drop for Run {
 }
 
 impl Ended {
-    /// Asserts that the exit code is right, and that every test has exactly the verdict it should have.
+    /// Asserts that the exit code is right, and that every test has exactly the verdict it should
+    /// have.
     pub fn is_right(&self, known: &Known) {
         let wrong = || {
             let of = |(name, verdict): (&String, &String)| {
@@ -358,8 +360,8 @@ pub struct Known {
 }
 
 impl Known {
-    /// Creates a tree with this many tests that leave a process behind, need disk space and take a fifth of a second,
-    /// and with some that do not pass.
+    /// Creates a tree with this many tests that leave a process behind, need disk space and take a
+    /// fifth of a second, and with some that do not pass.
     pub fn mixed(tests: usize) -> Self {
         let mut known = Self::of(tests, &format!("setsid sleep 1000 & {WRITES} && sleep 0.2"));
         for (name, verdict, script) in ODD {

@@ -1,4 +1,5 @@
-//! Cables with delay and loss: by netem, or by a program between two interfaces if the kernel has no netem.
+//! Simulates network delay and packet loss with netem or, if the kernel lacks it, with a relay
+//! between two interfaces.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

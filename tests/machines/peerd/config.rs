@@ -1,4 +1,4 @@
-//! `peerd.toml`, the environment and `--set`, through the real binary.
+//! Configuring `peerd` through `peerd.toml`, the environment and `--set`.
 
 use std::fs;
 

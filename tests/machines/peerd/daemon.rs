@@ -1,4 +1,4 @@
-//! The life of the daemon: how it is started, found, controlled and ended.
+//! The daemon's lifecycle: how it is started, located, controlled and stopped.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -57,7 +57,8 @@ fn the_daemon_is_in_a_session_of_its_own_and_keeps_no_directory() {
     assert_eq!(session, machine.pid().unwrap().to_string());
 }
 
-/// Regression: "peerd is already running" was followed by "the daemon failed to start", and the exit code was 1.
+/// Regression: "peerd is already running" was followed by "the daemon failed to start", and the
+/// exit code was 1.
 #[test]
 fn starting_a_daemon_that_runs_already_is_no_failure() {
     let machine = Machine::running();
@@ -342,7 +343,8 @@ fn stop_leaves_a_process_alone_that_only_has_the_daemons_number() {
     let machine = Machine::running();
     let pid = machine.pid().unwrap();
     let mut other = Command::new("sleep").arg("1000").spawn().unwrap();
-    // As on a disk that several machines share: the file is locked, and its number is another machine's.
+    // As on a disk that several machines share: the file is locked, and its number is another
+    // machine's.
     fs::write(machine.path("data/peerd.pid"), format!("{}\n", other.id())).unwrap();
     fs::remove_file(machine.path("data/peerd.ports")).unwrap();
     machine.refused(&["stop"], 1, &["runs on another machine"]);

@@ -1,4 +1,4 @@
-//! `peerd` through the real binary: identity and trust on disk.
+//! How `peerd` stores its identity and trust on disk.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

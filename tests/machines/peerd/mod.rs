@@ -1,4 +1,4 @@
-//! One real `peerd`: its commands, its settings, its log and its ports.
+//! End-to-end tests of a single `peerd`: its commands, settings, log and ports.
 
 mod config;
 mod daemon;

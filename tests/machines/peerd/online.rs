@@ -1,4 +1,4 @@
-//! Commands about trust and peers while the daemon runs: they ask it over its Local port.
+//! Trust and peer commands while the daemon is running, which query it over its Local port.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

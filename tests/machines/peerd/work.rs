@@ -172,7 +172,8 @@ async fn no_test_outlives_a_daemon_that_is_killed() {
     assert!(!at.join("pid").exists());
 }
 
-/// Runs `peerd stop` while lease 1 runs and lease 2 waits. Lease 1 ends once its workspace has a file `go`.
+/// Runs `peerd stop` while lease 1 runs and lease 2 waits. Lease 1 ends once its workspace has a
+/// file `go`.
 async fn stop_during_a_test(peer: &Machine, client: &mut Client) -> Child {
     client
         .ready(&Files::new(&[(

@@ -1,7 +1,9 @@
-//! Simulations of a cluster over its real cores, without processes, sockets or clocks: see `docs/design/fault-testing.md`.
+//! Simulations of a cluster over its real cores, without processes, sockets or clocks: see
+//! `docs/design/fault-testing.md`.
 //!
-//! [`histories`] plays runs with faults and checks invariants. [`mesh`] has more daemons than can all link to each
-//! other. `cargo test` runs a small version of each; this program runs them at any size.
+//! [`histories`] plays runs with faults and checks invariants. [`mesh`] has more daemons than can
+//! all link to each other. `cargo test` runs a small version of each; this program runs them at any
+//! size.
 
 mod histories;
 mod mesh;

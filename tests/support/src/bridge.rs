@@ -1,5 +1,6 @@
-//! Machines on a network: each is a network namespace on a bridge without a default route, with its own home and the
-//! real binaries. Needs root and iproute2. Does not touch the machine's own network.
+//! Machines on a network: each is a network namespace on a bridge without a default route, with its
+//! own home and the real binaries. Needs root and iproute2. Does not touch the machine's own
+//! network.
 
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,7 +22,8 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Builds a bridge with a cable to each of these hosts, which get the addresses 10.78.0.1 and so on. Needs root.
+    /// Builds a bridge with a cable to each of these hosts, which get the addresses 10.78.0.1 and
+    /// so on. Needs root.
     pub fn build(hosts: &[&str]) -> Self {
         let number = BRIDGES.fetch_add(1, Ordering::Relaxed);
         let name = format!("flotilla{}-{number}", std::process::id());
@@ -71,8 +73,8 @@ impl Bridge {
         self.hosts.iter().map(String::as_str)
     }
 
-    /// Returns the number of a host, from 1. It is the last part of the host's address, and of the name of its port at
-    /// the hub.
+    /// Returns the number of a host, from 1. It is the last part of the host's address, and of the
+    /// name of its port at the hub.
     pub fn number(&self, name: &str) -> usize {
         1 + self.hosts.iter().position(|host| host == name).unwrap()
     }
@@ -84,7 +86,8 @@ impl Bridge {
 
     /// Lets no datagram reach a host or leave it, as in a routed network or a VPN.
     pub fn drop_datagrams(&self, name: &str) {
-        // A datagram that is dropped on its way out would be an error for its sender, so it goes to the discard port.
+        // A datagram that is dropped on its way out would be an error for its sender, so it goes to
+        // the discard port.
         for (hook, fate) in [("input", "drop"), ("output", "udp dport set 9")] {
             let chain = format!("type filter hook {hook} priority 0; meta l4proto udp {fate};");
             self.filter(
@@ -94,7 +97,8 @@ impl Bridge {
         }
     }
 
-    /// Makes a host a router with NAT that lets no connection in. Returns the namespace of the machine behind it.
+    /// Makes a host a router with NAT that lets no connection in. Returns the namespace of the
+    /// machine behind it.
     pub fn hide(&mut self, name: &str) -> String {
         let router = self.host(name);
         let hidden = format!("{router}-hidden");

@@ -1,4 +1,4 @@
-//! A client of the Work port, written by hand: it sends whatever a test makes it send, right or wrong.
+//! A hand-written Work port client, which lets tests send arbitrary messages, valid or not.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,11 +11,11 @@ use std::time::Duration;
 use actix::{Actor, Addr, Context, Handler};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
-use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage};
+use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, RemoteLease, Share, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Arg, ExecSettings, Fingerprint, Program, TestCase};
 use flotilla_net::link::{
-    Admission, End, Established, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls,
+    Admission, End, Established, Link, LinkEvent, LinkUpdate, SendMessage, Settings, Tls,
 };
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
@@ -111,10 +111,10 @@ impl Actor for Owner {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<WorkMessage>> for Owner {
+impl Handler<LinkUpdate<WorkMessage>> for Owner {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<WorkMessage>, _: &mut Self::Context) {
+    fn handle(&mut self, news: LinkUpdate<WorkMessage>, _: &mut Self::Context) {
         let _ = self.0.send(news.what);
     }
 }
@@ -212,7 +212,8 @@ impl Client {
         self.say(WorkMessage::Packet(signed.into()));
     }
 
-    /// Waits for the client's turn, sends these files, and waits until the peer is ready. Returns the peer's credit.
+    /// Waits for the client's turn, sends these files, and waits until the peer is ready. Returns
+    /// the peer's credit.
     pub async fn ready(&mut self, files: &Files) -> u32 {
         let tree = files.tree();
         self.turn().await;
@@ -237,11 +238,11 @@ impl Client {
     }
 
     /// Returns the news until this many leases have ended.
-    pub async fn news(&mut self, ends: usize) -> Vec<RemoteNews> {
+    pub async fn news(&mut self, ends: usize) -> Vec<LeaseUpdate> {
         let mut all = Vec::new();
-        let ended = |news: &[RemoteNews]| {
+        let ended = |news: &[LeaseUpdate]| {
             news.iter()
-                .filter(|news| matches!(news, RemoteNews::Finished { .. }))
+                .filter(|news| matches!(news, LeaseUpdate::Finished { .. }))
                 .count()
         };
         while ended(&all) < ends {
@@ -259,8 +260,8 @@ impl Client {
     pub async fn endings(&mut self, ends: usize) -> BTreeMap<u64, RemoteEnding> {
         let news = self.news(ends).await;
         let endings = news.into_iter().filter_map(|news| match news {
-            RemoteNews::Finished { lease, ending, .. } => Some((lease, ending)),
-            RemoteNews::Started { .. } => None,
+            LeaseUpdate::Finished { lease, ending, .. } => Some((lease, ending)),
+            LeaseUpdate::Started { .. } => None,
         });
         let endings: BTreeMap<_, _> = endings.collect();
         assert_eq!(endings.len(), ends, "one for each");
@@ -274,7 +275,7 @@ impl Client {
                 continue;
             };
             if news.iter().any(
-                |news| matches!(news, RemoteNews::Started { lease: this, .. } if *this == lease),
+                |news| matches!(news, LeaseUpdate::Started { lease: this, .. } if *this == lease),
             ) {
                 return;
             }

@@ -1,4 +1,4 @@
-//! A [`Fixture`] as a repository of git.
+//! A [`Fixture`] as a git repository.
 
 use std::path::Path;
 

@@ -1,8 +1,9 @@
-//! What the integration tests share.
+//! Shared fixtures and helpers for the integration tests.
 //!
-//! A [`Fixture`] is a tree whose engine is a shell script that runs each test's file as a shell script, so a test can
-//! crash, hang, flood and leave children behind. A [`machine::Machine`] is a home with a real `peerd`, a
-//! [`bridge::Bridge`] joins such machines in network namespaces, and a [`client::Client`] speaks to their Work ports.
+//! A [`Fixture`] is a tree whose engine is a shell script that runs each test's file as a shell
+//! script, so a test can crash, hang, flood and leave children behind. A [`machine::Machine`] is a
+//! home with a real `peerd`, a [`bridge::Bridge`] joins such machines in network namespaces, and a
+//! [`client::Client`] speaks to their Work ports.
 
 #![allow(
     clippy::new_without_default,
@@ -47,8 +48,8 @@ pub fn peerd_path() -> &'static str {
     &PATH
 }
 
-/// Finds a program that Cargo has built. Cargo sets `CARGO_BIN_EXE_*` only when it compiles a test, not a library, so
-/// this goes by the running test, which is in `deps/` below the programs.
+/// Finds a program that Cargo has built. Cargo sets `CARGO_BIN_EXE_*` only when it compiles a test,
+/// not a library, so this goes by the running test, which is in `deps/` below the programs.
 fn built_program(name: &str) -> String {
     let test = std::env::current_exe().unwrap();
     let programs = test.ancestors().nth(2).unwrap();
@@ -61,7 +62,8 @@ pub fn repository(relative: &str) -> PathBuf {
     support.ancestors().nth(2).unwrap().join(relative)
 }
 
-/// The engine: the last argument that ends in .js is the test. Without one it does nothing and succeeds.
+/// The engine: the last argument that ends in .js is the test. Without one it does nothing and
+/// succeeds.
 const ENGINE: &str = r#"#!/bin/sh
 for arg; do case $arg in *.js) test=$arg;; esac; done
 [ -n "$test" ] || exit 0
@@ -188,8 +190,9 @@ impl Fixture {
         self.file("test/mjsunit/mjsunit.status", text);
     }
 
-    /// Returns the command of any program, with the environment of a runner on this tree: no settings or daemon of the
-    /// user, and a variable that names the tree, by which all processes that are left behind can be found.
+    /// Returns the command of any program, with the environment of a runner on this tree: no
+    /// settings or daemon of the user, and a variable that names the tree, by which all processes
+    /// that are left behind can be found.
     pub fn in_environment(&self, program: &str) -> Command {
         stop_passing_on_ignored_signals();
         let mut command = Command::new(program);
@@ -198,7 +201,8 @@ impl Fixture {
             .env("FLOTILLA_HOME", self.path("no-home"))
             .env("XDG_CACHE_HOME", self.path("cache"))
             .env("XDG_CONFIG_HOME", self.path("no-config"))
-            // What a debugger prints differs between machines, and it would run crashing tests twice.
+            // What a debugger prints differs between machines, and it would run crashing tests
+            // twice.
             .env("FLOTILLA_RUNNER__STACKS", "0")
             // These tests may themselves run there.
             .env_remove("GITHUB_ACTIONS")
@@ -235,7 +239,8 @@ impl Fixture {
         shell.args(["-c", command]).output().unwrap()
     }
 
-    /// Replaces what differs between runs and between machines, for a snapshot: paths, times and seeds.
+    /// Replaces what differs between runs and between machines, for a snapshot: paths, times and
+    /// seeds.
     pub fn redact(&self, text: &str) -> String {
         let mut text = text
             .replace(self.root().to_str().unwrap(), "[root]")
@@ -279,8 +284,8 @@ impl Fixture {
             .unwrap()
     }
 
-    /// Returns the processes that have this tree in their environment, or their store in it. Only root can read the environment
-    /// of a worker.
+    /// Returns the processes that have this tree in their environment, or their store in it. Only
+    /// root can read the environment of a worker.
     pub fn processes(&self) -> Vec<u32> {
         let wanted = format!("FIXTURE={}", self.dir.path().display());
         let store = format!("--store={}", self.path("store").display());
@@ -310,7 +315,8 @@ impl Fixture {
 /// Makes a program available at `to`, by a hard link or else by a copy.
 pub fn place_program(program: &str, to: &Path) {
     if fs::hard_link(program, to).is_err() {
-        // If this process wrote the copy, a child that another test starts meanwhile would keep the file busy.
+        // If this process wrote the copy, a child that another test starts meanwhile would keep the
+        // file busy.
         let copied = Command::new("cp").arg(program).arg(to).status().unwrap();
         assert!(copied.success());
     }
@@ -355,7 +361,8 @@ impl Ran {
     }
 }
 
-/// Asserts that a command has ended with this exit code, and has printed all of `parts`, on either stream.
+/// Asserts that a command has ended with this exit code, and has printed all of `parts`, on either
+/// stream.
 #[track_caller]
 pub fn says(ran: &Ran, code: i32, parts: &[&str]) {
     let all = ran.all();
@@ -389,8 +396,8 @@ pub fn json(path: &Path) -> serde_json::Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
 }
 
-/// Adds arguments to a command. A word `FLOTILLA_RUNNER__KEY=VALUE` sets that variable instead, for settings that have no
-/// option.
+/// Adds arguments to a command. A word `FLOTILLA_RUNNER__KEY=VALUE` sets that variable instead, for
+/// settings that have no option.
 pub fn add_words<'a>(command: &'a mut Command, words: &[&str]) -> &'a mut Command {
     for word in words {
         match word.split_once('=') {

@@ -133,7 +133,8 @@ impl Machine {
         command
     }
 
-    /// Returns the command `start`, `run` or `restart` with these arguments, for a daemon that meets no others.
+    /// Returns the command `start`, `run` or `restart` with these arguments, for a daemon that
+    /// meets no others.
     pub fn serving(&self, word: &str, args: &[&str]) -> Command {
         let mut command = self.command(&[word]);
         command.args(ALONE).args(args);
@@ -160,7 +161,8 @@ impl Machine {
         succeeded(self.serving("start", args).output().unwrap())
     }
 
-    /// Starts a daemon in the foreground and waits until its ports answer. Its log goes to standard error as well.
+    /// Starts a daemon in the foreground and waits until its ports answer. Its log goes to standard
+    /// error as well.
     pub fn foreground(&self, change: impl FnOnce(&mut Command)) -> Child {
         let mut command = self.serving("run", &[]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -316,7 +318,8 @@ pub fn failed(output: Output, code: i32, parts: &[&str]) {
     }
 }
 
-/// Waits until `holds` returns true; panics after 20 s, the most that daemons may take to notice a change.
+/// Waits until `holds` returns true; panics after 20 s, the most that daemons may take to notice a
+/// change.
 #[track_caller]
 pub fn until(what: &str, holds: impl FnMut() -> bool) {
     crate::within(Duration::from_secs(20), what, holds);

@@ -2,7 +2,8 @@
 
 use super::Fixture;
 
-/// Answers `-e` as a binary of Node would. Otherwise the last argument that is a script is the test.
+/// Answers `-e` as a binary of Node would. Otherwise the last argument that is a script is the
+/// test.
 const NODE: &str = r#"#!/bin/sh
 [ "$1" != -e ] || { echo '{"arch": "x64", "version": "'${VERSION:-18.20.4}'", "openssl": "3", "inspector": '${INSPECTOR:-true}',' \
     '"ffi": true, "asan": false, "pointer_compression": false}'; exit; }
@@ -20,7 +21,8 @@ pub fn testcfg(class: &str, suite: &str) -> String {
 }
 
 impl Fixture {
-    /// Creates a checkout of Node 18.20.4 with these files below `test/`. The names of their suites decide on the kinds.
+    /// Creates a checkout of Node 18.20.4 with these files below `test/`. The names of their suites
+    /// decide on the kinds.
     pub fn node(files: &[(&str, &str)]) -> Self {
         let fixture = Self::empty();
         let header = "#define NODE_MAJOR_VERSION 18\n#define NODE_MINOR_VERSION 20\n#define NODE_PATCH_VERSION 4\n";

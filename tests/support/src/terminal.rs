@@ -10,7 +10,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 
-/// A pseudo-terminal: what a terminal emulator has on its side. When it is dropped, the terminal hangs up.
+/// A pseudo-terminal: what a terminal emulator has on its side. When it is dropped, the terminal
+/// hangs up.
 pub struct Terminal {
     emulator: File,
     /// Everything that was printed.
@@ -43,7 +44,8 @@ impl Terminal {
         ioctl_tiocgptpeer(&self.emulator, flags).unwrap()
     }
 
-    /// Starts a shell script in a session of its own, whose controlling terminal this is. `"$@"` is the command.
+    /// Starts a shell script in a session of its own, whose controlling terminal this is. `"$@"` is
+    /// the command.
     pub fn start(&self, shell: &[&str], script: &str, command: &Command) -> Child {
         let mut session = Command::new("setsid");
         session
@@ -72,7 +74,8 @@ impl Terminal {
         assert_eq!(rustix::io::write(&self.emulator, keys).unwrap(), keys.len());
     }
 
-    /// Returns true if typed keys are echoed, and programs get them as lines: both as it was when the terminal was opened.
+    /// Returns true if typed keys are echoed, and programs get them as lines: both as it was when
+    /// the terminal was opened.
     pub fn is_untouched(&self) -> bool {
         let modes = tcgetattr(&self.emulator).unwrap().local_modes;
         modes.contains(LocalModes::ECHO | LocalModes::ICANON)
@@ -83,7 +86,8 @@ impl Terminal {
         String::from_utf8_lossy(&self.text).into_owned()
     }
 
-    /// Shows what programs print until `condition` returns true; panics with `what` after half a minute.
+    /// Shows what programs print until `condition` returns true; panics with `what` after half a
+    /// minute.
     pub fn until(&mut self, what: &str, mut condition: impl FnMut(&Self) -> bool) {
         let start = Instant::now();
         while !condition(self) {

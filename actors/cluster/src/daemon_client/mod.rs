@@ -1,7 +1,8 @@
-//! The client side of the Local port, at which this machine's own daemon answers.
+//! The client for the local daemon's Local port.
 //!
-//! A [`Client`] asks one question after the other, as the `peerd` command does. A run hands its client to a
-//! [`DaemonSession`], which talks to the daemon in the background while tests run.
+//! A [`Client`] sends one request at a time, which is all that the `peerd` command needs. A run
+//! passes its client to a [`DaemonSession`], which talks to the daemon in the background while
+//! tests run.
 
 mod session;
 
@@ -14,7 +15,7 @@ use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Q
 use flotilla_messages::wire::Hello;
 use flotilla_net::Endpoint;
 use flotilla_net::link::{
-    Admission, Close, End, Link, LinkEvent, LinkNews, Open, SendMessage, Settings, Timing, Tls,
+    Admission, Close, End, Link, LinkEvent, LinkUpdate, Open, SendMessage, Settings, Timing, Tls,
     TlsError,
 };
 use flotilla_net::trust::TrustedKeys;
@@ -23,32 +24,32 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 pub use session::{DaemonSession, KnownPeers, PeerChange, ProgressReporter};
 
-/// Maximum time for an answer; the daemon may have to write trust to a disk first.
+/// How long to wait for a response. The daemon may have to write trust changes to disk first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-/// During a flood of connections, the daemon drops one that is silent for a few milliseconds, as ours is if this process
-/// has to wait for a CPU.
+/// During a connection flood, the daemon drops connections that are idle for a few milliseconds. It
+/// may drop ours if this process is waiting for a CPU, so connecting is tried this many times.
 const CONNECT_TRIES: u32 = 10;
 
-/// Why there is no link to a daemon.
+/// An error connecting to the daemon.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
-    /// Nothing listens at the address.
+    /// Nothing is listening at the address.
     #[error("peerd is not responding on {address}: {reason}")]
     Nobody {
         /// The address that was dialled.
         address: Endpoint,
-        /// The system's error.
+        /// The underlying OS error.
         reason: String,
     },
-    /// A daemon with another identity.
+    /// The daemon has a different identity.
     #[error("the peerd on {address} has a different identity from this home: {reason}")]
     OtherIdentity {
         /// The daemon's address.
         address: Endpoint,
-        /// How the link ended; it names the other key.
+        /// How the link ended, including the daemon's key.
         reason: String,
     },
-    /// A daemon that refuses the link, or a program that does not speak the protocol.
+    /// The daemon rejected the link, or the listener does not speak the protocol.
     #[error("cannot query the peerd on {address}: {end}")]
     Refused {
         /// The address that was dialled.
@@ -61,28 +62,29 @@ pub enum ConnectError {
     Tls(#[from] TlsError),
 }
 
-/// Why there is no answer.
+/// An error querying the daemon.
 #[derive(Debug, thiserror::Error)]
 pub enum AskError {
-    /// The link has ended.
+    /// The connection was lost.
     #[error("lost the connection to peerd: {0}")]
     Gone(String),
-    /// The answer takes too long.
+    /// The request timed out.
     #[error("peerd is not responding")]
     Late,
-    /// The daemon refuses; its reason.
+    /// The daemon rejected the request, for this reason.
     #[error("{0}")]
     Refused(String),
-    /// The daemon sent something other than the answer to the question.
+    /// The daemon's response does not match the request.
     #[error("unexpected answer from peerd")]
     Other,
 }
 
-/// A link to this machine's own daemon. Dropping it ends the link and releases the slots that were claimed over it.
+/// A connection to the local daemon. Dropping it closes the link and releases the slots claimed
+/// through it.
 pub struct Client {
     link: Addr<Link<LocalMessage>>,
     open: Open,
-    news: Receiver<LinkEvent<LocalMessage>>,
+    events: Receiver<LinkEvent<LocalMessage>>,
 }
 
 /// Forwards the events of the link; an event is dropped if the channel is full.
@@ -92,18 +94,19 @@ impl Actor for LinkOwner {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<LocalMessage>> for LinkOwner {
+impl Handler<LinkUpdate<LocalMessage>> for LinkOwner {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<LocalMessage>, _: &mut Self::Context) {
-        // A daemon only answers questions, one at a time. The channel can only be full of messages that nobody asked
-        // for.
-        let _ = self.0.try_send(news.what);
+    fn handle(&mut self, update: LinkUpdate<LocalMessage>, _: &mut Self::Context) {
+        // The daemon only responds to requests, one at a time, so the channel can only fill up with
+        // unsolicited messages.
+        let _ = self.0.try_send(update.what);
     }
 }
 
 impl Client {
-    /// Connects to the daemon at `address` if it has this `identity`. Must be called in an actix system.
+    /// Connects to the daemon at `address`, which must have this `identity`. Must be called in an
+    /// actix system.
     ///
     /// # Errors
     /// [`ConnectError`].
@@ -125,7 +128,8 @@ impl Client {
 
     async fn connect_once(address: Endpoint, identity: &Identity) -> Result<Self, ConnectError> {
         let own = identity.fingerprint();
-        // The link checks the daemon's key, rather than the handshake, so that the error can name another identity.
+        // Check the daemon's key in the link rather than in the handshake, so that the error can
+        // report the mismatched identity.
         let tls = Tls::new(
             identity.signing_key(),
             Admission::AnyKey(TrustedKeys::from_iter([own])),
@@ -140,7 +144,7 @@ impl Client {
             ..Settings::new(Hello::for_this_build(0))
         };
         let open = settings.open.clone();
-        let (sender, mut news) = channel(16);
+        let (sender, mut events) = channel(16);
         let owner = LinkOwner(sender).start().recipient();
         let link = Link::dial(
             0,
@@ -151,18 +155,23 @@ impl Client {
             owner,
         );
         loop {
-            match news.recv().await {
+            match events.recv().await {
                 Some(LinkEvent::Up(_)) => {
-                    return Ok(Self { link, open, news });
+                    return Ok(Self { link, open, events });
                 }
                 Some(LinkEvent::Ended(end)) => return Err(failed(address, end)),
                 Some(_) => {}
-                None => return Err(failed(address, End::Cut("the link has died".to_owned()))),
+                None => {
+                    return Err(failed(
+                        address,
+                        End::Cut("the link stopped unexpectedly".to_owned()),
+                    ));
+                }
             }
         }
     }
 
-    /// Asks one question and waits for its answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
     /// [`AskError`]. After any error except [`AskError::Refused`] the link is unusable.
@@ -175,14 +184,14 @@ impl Client {
             .map_err(|error| AskError::Gone(error.to_string()))?;
         let answer = async {
             loop {
-                match self.news.recv().await {
+                match self.events.recv().await {
                     Some(LinkEvent::Message(LocalMessage::Answer(answer))) => return Ok(*answer),
                     Some(LinkEvent::Message(LocalMessage::Ask(_)) | LinkEvent::Up(_)) => {
                         return Err(AskError::Other);
                     }
                     Some(LinkEvent::Ended(end)) => return Err(AskError::Gone(end.to_string())),
                     Some(LinkEvent::Suspected | LinkEvent::Recovered) => {}
-                    None => return Err(AskError::Gone("its link has died".to_owned())),
+                    None => return Err(AskError::Gone("its link stopped unexpectedly".to_owned())),
                 }
             }
         };
@@ -193,7 +202,7 @@ impl Client {
         }
     }
 
-    /// Closes the link in order, and waits until the daemon has seen that.
+    /// Closes the link gracefully, and waits until the daemon has noticed.
     pub async fn close(self) {
         let open = self.open.clone();
         drop(self);
@@ -222,7 +231,7 @@ impl Client {
         }
     }
 
-    /// Returns all peers, in the order of their fingerprints.
+    /// Returns all peers, sorted by fingerprint.
     ///
     /// # Errors
     /// [`AskError`].
@@ -236,7 +245,7 @@ impl Client {
             let Some(first) = page.first() else {
                 return Ok(all);
             };
-            // Pages must advance. Otherwise a daemon could send pages without end.
+            // Each page must make progress, or a daemon could keep us looping forever.
             if Some(first.fingerprint) <= after {
                 return Err(AskError::Other);
             }
@@ -261,7 +270,7 @@ fn failed(address: Endpoint, end: End) -> ConnectError {
         End::Unreachable(reason) => ConnectError::Nobody { address, reason },
         End::PortClosed => ConnectError::Nobody {
             address,
-            reason: "nothing listens there".into(),
+            reason: "nothing is listening there".into(),
         },
         End::OtherKey { .. } => ConnectError::OtherIdentity {
             address,

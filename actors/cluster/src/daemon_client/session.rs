@@ -1,4 +1,4 @@
-//! The messages between a run and this machine's own daemon while tests run.
+//! Communication between a run and the local daemon while tests are running.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,28 +17,29 @@ use tokio::task::JoinHandle;
 use super::{AskError, Client};
 use crate::proxy::{PeerNames, Target};
 
-/// The time between two looks at the daemon's list of peers.
+/// How often the daemon's peer list is polled.
 const PEERS_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum number of requests that wait to be sent. Further ones are dropped: the messages are useful, not necessary.
+/// Maximum number of queued requests. Requests are best-effort, so any beyond this are dropped.
 const MAX_REQUESTS: usize = 256;
 
-/// A change of a peer while a run lasts.
+/// A change to a peer during a run.
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub enum PeerChange {
-    /// A peer lost trust, by local revocation or by a key in its chain.
+    /// A peer is no longer trusted, because it was revoked locally or by a key in its trust chain.
     Distrusted {
         /// The peer's key.
         key: Fingerprint,
-        /// Why, and how to keep the peer if only its chain has broken; reads well after its name and a colon.
+        /// The reason, plus how to keep the peer if only its trust chain is broken. Displayed after
+        /// the peer's name and a colon.
         reason: String,
     },
-    /// The peer can be used from now on, or has another address.
+    /// The peer has become usable, or its address has changed.
     Usable(Target),
 }
 
-/// A run's session with this machine's own daemon. Dropping all clones of it ends the link and releases the slots that
-/// were claimed over it.
+/// A run's session with the local daemon. Dropping the last clone closes the link and releases the
+/// slots claimed through it.
 #[derive(Clone, Debug)]
 pub struct DaemonSession {
     requests: Sender<Request>,
@@ -52,12 +53,12 @@ enum Request {
     Permits(PermitSource),
 }
 
-/// Gets the permits of a run from the daemon. Once it is dropped, tests need none.
+/// Fetches a run's permits from the daemon. Once this is dropped, tests no longer need permits.
 #[derive(Debug, Default)]
 struct PermitSource {
     permits: Arc<Permits>,
-    /// Whether the user knows that tests wait.
-    told: bool,
+    /// Whether the user has been warned that tests are waiting for permits.
+    reported: bool,
 }
 
 impl PermitSource {
@@ -70,8 +71,8 @@ impl PermitSource {
         let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
             return Err(AskError::Other);
         };
-        if granted.len() < claimed && !self.told {
-            self.told = true;
+        if granted.len() < claimed && !self.reported {
+            self.reported = true;
             log::warn!(
                 "HEAVY tests and groups take turns with those of another run on this machine"
             );
@@ -88,8 +89,8 @@ impl Drop for PermitSource {
 }
 
 impl DaemonSession {
-    /// Starts a session over `client`; `peers` is the daemon's current list of peers. Must be called in an actix
-    /// `System`. The task ends when the link has been closed.
+    /// Starts a session over `client`; `peers` is the daemon's current list of peers. Must be
+    /// called in an actix `System`. The task ends when the link has been closed.
     pub fn start(client: Client, peers: &[PeerView]) -> (Self, JoinHandle<()>) {
         let (requests, received) = channel(MAX_REQUESTS);
         let rate = |peer: &PeerView| Some((peer.fingerprint, peer.performance?));
@@ -101,7 +102,7 @@ impl DaemonSession {
         )
     }
 
-    /// Returns the speed of this peer in earlier runs, see [`Question::UpdatePerformance`].
+    /// Returns this peer's speed in previous runs. See [`Question::UpdatePerformance`].
     pub fn rate(&self, peer: Fingerprint) -> Option<u32> {
         self.rates.get(&peer).copied()
     }
@@ -111,61 +112,64 @@ impl DaemonSession {
         self.inform(Question::UpdatePerformance { peer, permille });
     }
 
-    /// Reports that this peer has refused the run for this reason, or else that it has run a test.
+    /// Reports that this peer rejected the run (`refusal` is the reason), or that it ran a test
+    /// (`None`).
     pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
         let refusal = refusal.map(|reason| untrusted_text(reason, MAX_TEXT_LENGTH));
         self.inform(Question::InformService { peer, refusal });
     }
 
-    /// Reports how far the run is.
+    /// Reports the run's progress.
     pub fn inform_progress(&self, progress: RunProgress) {
         self.inform(Question::InformProgress(progress));
     }
 
-    /// Reports that this peer did not answer.
+    /// Reports that this peer did not respond.
     pub fn unresponsive(&self, peer: Fingerprint, reason: &str) {
-        // The daemon rejects longer reasons.
+        // Truncate the reason, or the daemon would reject the request.
         let reason = reason.chars().take(200).collect();
         self.inform(Question::Unresponsive { peer, reason });
     }
 
-    /// Makes the session notify `to` of changes since it has started, each within about two seconds.
+    /// Subscribes `to` to all peer changes since the session started. Each is delivered within
+    /// about two seconds.
     pub fn watch(&self, to: Recipient<PeerChange>) {
         self.request(Request::Watch(to));
     }
 
-    /// Returns the permits of a run that allows this many HEAVY tests at a time. If the daemon is lost, all are granted.
+    /// Returns the permits for a run that allows `max_heavy` concurrent HEAVY tests. If the
+    /// connection to the daemon is lost, all permits are granted.
     pub fn permits(&self, max_heavy: usize) -> Arc<Permits> {
         let permits = Arc::new(Permits::new(max_heavy));
         self.request(Request::Permits(PermitSource {
             permits: Arc::clone(&permits),
-            told: false,
+            reported: false,
         }));
         permits
     }
 
-    /// Sends a question whose answer is of no interest.
+    /// Sends a request and ignores the response.
     fn inform(&self, question: Question) {
         self.request(Request::Inform(question));
     }
 
     fn request(&self, request: Request) {
         if self.requests.try_send(request).is_err() {
-            log::info!("the local peerd cannot keep up; it misses some updates of this run");
+            log::info!("the local peerd cannot keep up, so some updates from this run are dropped");
         }
     }
 }
 
-/// The peers as the daemon listed them last.
+/// The most recent peer list received from the daemon.
 #[derive(Debug)]
 pub struct KnownPeers {
-    /// The name of each trusted peer, and the names of those through which it is trusted.
+    /// Each trusted peer's name, and the keys through which it is trusted.
     trusted: BTreeMap<Fingerprint, (String, Vec<Fingerprint>)>,
     usable: BTreeMap<Fingerprint, Target>,
 }
 
 impl KnownPeers {
-    /// Starts with this list.
+    /// Creates the list from the daemon's initial report.
     pub fn new(peers: &[PeerView]) -> Self {
         let is_trusted = |peer: &&PeerView| !peer.chain.is_empty() && !peer.barred;
         let names = PeerNames::new(peers);
@@ -197,7 +201,7 @@ impl KnownPeers {
                     reason: before.reason(key, now),
                 }
             });
-        // A peer keeps its first name in a run.
+        // A peer keeps its original name for the whole run, so only the address is compared.
         let is_new = |(key, target): &(&Fingerprint, &Target)| {
             before
                 .usable
@@ -209,7 +213,8 @@ impl KnownPeers {
             .collect()
     }
 
-    /// Returns why a key of this list is no longer trusted. `now` is how the daemon lists it now.
+    /// Explains why a key in this list is no longer trusted. `now` is the daemon's current entry
+    /// for it.
     fn reason(&self, key: &Fingerprint, now: Option<&PeerView>) -> String {
         if let Some(revocation) = now.and_then(|peer| peer.revocation.as_ref()) {
             return format!("its key is no longer trusted here: it was {revocation}");
@@ -239,7 +244,7 @@ impl KnownPeers {
 async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: KnownPeers) {
     let mut watcher = None;
     let mut source = PermitSource::default();
-    let mut looks = actix_rt::time::interval(PEERS_INTERVAL);
+    let mut polls = actix_rt::time::interval(PEERS_INTERVAL);
     loop {
         let asked = tokio::select! {
             biased;
@@ -255,7 +260,7 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                 }
                 Some(Request::Inform(question)) => client.ask(question).await.map(drop),
             },
-            _ = looks.tick(), if watcher.is_some() => client.peers().await.map(|peers| {
+            _ = polls.tick(), if watcher.is_some() => client.peers().await.map(|peers| {
                 for change in known.changes(&peers) {
                     if let Some(watcher) = &watcher {
                         watcher.do_send(change);
@@ -266,8 +271,11 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
         };
         match asked {
             Ok(()) => {}
-            Err(AskError::Refused(reason)) => log::info!("the local peerd refused: {reason}"),
-            // Trust stays as it was when the daemon was last asked, as in a run without a daemon.
+            Err(AskError::Refused(reason)) => {
+                log::info!("the local peerd rejected a request: {reason}");
+            }
+            // Keep using the peer list from the last poll, which is now fixed, as in a run without
+            // a daemon.
             Err(error) => {
                 log::info!("lost the local peerd: {error}");
                 return;
@@ -277,9 +285,10 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
     client.close().await;
 }
 
-/// Tells the daemon how far a run is, for its page: once a second, and at the end.
+/// Reports a run's progress to the daemon for its status page, once a second and when the run
+/// finishes.
 pub struct ProgressReporter {
-    /// `None` after the run, because the session lasts as long as any of its clones.
+    /// Cleared when the run finishes, because any remaining clone would keep the session alive.
     daemon: Option<DaemonSession>,
     progress: RunProgress,
 }

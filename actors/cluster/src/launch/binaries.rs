@@ -1,4 +1,4 @@
-//! The worker's program for each platform.
+//! Locates the worker binary for each platform.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -12,24 +12,24 @@ use tokio::sync::OnceCell;
 
 use super::LaunchError;
 
-/// A program that can be sent.
+/// A binary that can be sent to another machine.
 #[derive(Clone, Debug)]
 pub(super) struct WorkerBinary {
     pub path: PathBuf,
     /// The size in bytes.
     pub size: u64,
-    /// The name on other machines, which follows from the content.
+    /// The file name used on other machines, derived from the content digest.
     pub name: String,
 }
 
 impl WorkerBinary {
-    /// Whether its content has this digest.
+    /// Whether the binary's content has this digest.
     pub(super) fn has(&self, content: Digest) -> bool {
         self.name == name(content)
     }
 }
 
-/// The programs of one run. Each is read once.
+/// The worker binaries of a run. Each is read only once.
 pub(super) struct Binaries {
     own: PathBuf,
     dir: Option<PathBuf>,
@@ -46,7 +46,8 @@ pub(super) fn platform(uname: &str) -> String {
         .to_lowercase()
 }
 
-/// Returns the architecture of a platform. Rust and `uname` have the same names for those that `runner` is released for.
+/// Returns the architecture of a platform. Rust and `uname` use the same names for every
+/// architecture that `runner` is released for.
 pub(super) fn arch(platform: &str) -> &str {
     if platform == own_platform() {
         return std::env::consts::ARCH;
@@ -64,11 +65,11 @@ pub fn own_platform() -> String {
     ))
 }
 
-/// Returns the build of `runner` for a platform. `own` is this program, and the files `runner-PLATFORM` in `dir` take
-/// precedence over it.
+/// Returns the `runner` binary for a platform. `own` is the current executable; a file
+/// `runner-PLATFORM` in `dir` takes precedence over it.
 ///
 /// # Errors
-/// The platform is not that of this machine, and `dir` has no build for it.
+/// Fails if the platform differs from this machine's and `dir` contains no binary for it.
 pub fn program_for(platform: &str, own: &Path, dir: Option<&Path>) -> Result<PathBuf, LaunchError> {
     match dir.map(|dir| dir.join(format!("runner-{platform}"))) {
         Some(path) if path.exists() => Ok(path),
@@ -79,7 +80,7 @@ pub fn program_for(platform: &str, own: &Path, dir: Option<&Path>) -> Result<Pat
 }
 
 impl Binaries {
-    /// `own` is this program. The files `runner-PLATFORM` in `dir` take precedence over it.
+    /// `own` is the current executable. A file `runner-PLATFORM` in `dir` takes precedence over it.
     pub(super) fn new(own: PathBuf, dir: Option<PathBuf>) -> Self {
         Self {
             own,
@@ -88,7 +89,7 @@ impl Binaries {
         }
     }
 
-    /// Returns the platforms that have a program.
+    /// Returns the platforms for which a binary is available.
     pub(super) fn platforms(&self) -> Vec<String> {
         let entries = self
             .dir
@@ -105,7 +106,7 @@ impl Binaries {
             .collect()
     }
 
-    /// Returns the program for a platform. Fails if it is missing or unreadable.
+    /// Returns the binary for a platform. Fails if it is missing or unreadable.
     pub(super) async fn get(&self, platform: &str) -> Result<WorkerBinary, LaunchError> {
         let path = program_for(platform, &self.own, self.dir.as_deref())?;
         let cell = Rc::clone(self.read.borrow_mut().entry(path.clone()).or_default());

@@ -1,7 +1,7 @@
-//! The lobby: where workers that have connected to the runner wait until the run takes them.
+//! Accepts connections from workers, and holds them until the run is ready to use them.
 //!
-//! Workers of `--listen` and the pilots of Slurm arrive in the same way, each kind in a lobby with a secret of its own. A
-//! worker that has lost its link comes back with the same id.
+//! `--listen` workers and Slurm pilots connect in the same way, but each kind has a separate
+//! listener and secret. A worker that loses its link reconnects with the same id.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,48 +11,49 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::Endpoint;
 use flotilla_net::join::{CONNECT_TIMEOUT, JoinKeys};
-use flotilla_net::link::{ByteStream, SecureListener, Securing, WORKER, find_line, send_away};
+use flotilla_net::link::{ByteStream, SecureListener, Securing, WORKER, dismiss_worker, find_line};
 use tokio::io::BufReader;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// The pause after the system could not accept a connection.
+/// How long to back off after accepting a connection fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The maximum time to tell a worker that it may leave.
+/// The timeout for telling a worker that it can exit.
 const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What happens in a lobby.
+/// An event reported by a [`JoinListener`].
 #[derive(Debug)]
 pub enum JoinEvent {
-    /// A worker has arrived, perhaps not for the first time.
+    /// A worker has connected or reconnected.
     Arrived {
-        /// The word by which it is known.
+        /// The worker's id.
         id: String,
-        /// What its machine calls itself; safe to print.
+        /// The host name that the worker reported, sanitised for display.
         name: String,
     },
-    /// A connection from this host had other keys.
+    /// A connection from this host was rejected because it used the wrong keys.
     Refused(String),
 }
 
-/// A port for workers, and those that wait there.
+/// A listening port for workers, and the pending workers that have connected to it.
 pub struct JoinListener {
     address: SocketAddr,
-    /// `None` once connections are being accepted, or the lobby is closed.
+    /// `None` once the accept loop has started or the listener is closed.
     listener: RefCell<Option<SecureListener>>,
-    /// The workers that have greeted, by id.
+    /// Pending workers that have sent their greeting, by id.
     waiting: RefCell<BTreeMap<String, Box<dyn ByteStream>>>,
-    /// The workers that are sent away whenever they come, each with the reason.
+    /// Workers to turn away whenever they connect, and the reason for each.
     released: RefCell<BTreeMap<String, String>>,
-    /// Whether the lobby is closed. Also signals each arrival.
+    /// Whether the listener is closed. Also notified whenever a worker arrives.
     closed: watch::Sender<bool>,
 }
 
 impl JoinListener {
-    /// Opens the port, by default any port of all addresses. Connections wait until the run begins.
+    /// Binds the port (by default, any free port on all interfaces). Connections are not accepted
+    /// until the run starts.
     ///
     /// # Errors
     /// The address cannot be bound.
@@ -72,8 +73,8 @@ impl JoinListener {
         self.address
     }
 
-    /// Takes connections until the lobby is closed.
-    pub(crate) async fn serve(self: Rc<Self>, tell: Rc<dyn Fn(JoinEvent)>) {
+    /// Accepts connections until the listener is closed.
+    pub(crate) async fn serve(self: Rc<Self>, notify: Rc<dyn Fn(JoinEvent)>) {
         let Some(listener) = self.listener.take() else {
             return;
         };
@@ -85,7 +86,7 @@ impl JoinListener {
             };
             match accepted {
                 Ok((from, securing)) => {
-                    let admitting = Rc::clone(&self).admit(from, securing, Rc::clone(&tell));
+                    let admitting = Rc::clone(&self).admit(from, securing, Rc::clone(&notify));
                     actix_rt::spawn(timeout(CONNECT_TIMEOUT, admitting));
                 }
                 Err(error) => {
@@ -96,28 +97,28 @@ impl JoinListener {
         }
     }
 
-    /// Lets a connection wait, if it is that of a worker of this run.
+    /// Adds a connection to the pending workers, if it comes from a worker of this run.
     async fn admit(
         self: Rc<Self>,
         from: Endpoint,
         securing: Securing,
-        tell: Rc<dyn Fn(JoinEvent)>,
+        notify: Rc<dyn Fn(JoinEvent)>,
     ) {
         let mut stream = match securing.await {
             Ok(secured) => BufReader::new(secured.stream),
             Err(end) => {
-                log::debug!("refused {from} as a worker: {end}");
+                log::debug!("rejected {from} as a worker: {end}");
                 if end.is_unknown_key() {
-                    tell(JoinEvent::Refused(from.address().ip().to_string()));
+                    notify(JoinEvent::Refused(from.address().ip().to_string()));
                 }
                 return;
             }
         };
-        let Ok((_, words)) = find_line(&mut stream, &[WORKER]).await else {
-            log::debug!("refused {from} as a worker: it did not greet");
+        let Ok((_, greeting)) = find_line(&mut stream, &[WORKER]).await else {
+            log::debug!("rejected {from} as a worker: it sent no greeting");
             return;
         };
-        let (id, name) = words.split_once(' ').unwrap_or((&words, ""));
+        let (id, name) = greeting.split_once(' ').unwrap_or((&greeting, ""));
         if let Some(reason) = self.reason_to_leave(id) {
             farewell(Box::new(stream), reason).await;
             return;
@@ -126,7 +127,7 @@ impl JoinListener {
             .borrow_mut()
             .insert(id.into(), Box::new(stream));
         self.closed.send_modify(|_| {});
-        tell(JoinEvent::Arrived {
+        notify(JoinEvent::Arrived {
             id: id.into(),
             name: untrusted_text(name, NAME),
         });
@@ -134,24 +135,24 @@ impl JoinListener {
 
     fn reason_to_leave(&self, id: &str) -> Option<String> {
         if *self.closed.borrow() {
-            return Some(Farewell::RunOver.to_string());
+            return Some(CloseReason::RunOver.to_string());
         }
         self.released.borrow().get(id).cloned()
     }
 
-    /// Waits for the worker with this id, however long it takes. Returns its connection.
+    /// Waits indefinitely for the worker with this id, and returns its connection.
     pub(super) async fn take(&self, id: &str) -> Box<dyn ByteStream> {
         let mut arrivals = self.closed.subscribe();
         loop {
             if let Some(stream) = self.waiting.borrow_mut().remove(id) {
                 return stream;
             }
-            // The sender lives as long as the lobby does.
+            // Cannot fail: the sender lives as long as the listener.
             let _ = arrivals.changed().await;
         }
     }
 
-    /// Tells a worker that the run has no use for it, now or when it comes back.
+    /// Tells a worker that it is no longer needed, either now or when it reconnects.
     pub(crate) fn release(&self, id: &str, reason: String) {
         if let Some(stream) = self.waiting.borrow_mut().remove(id) {
             actix_rt::spawn(farewell(stream, reason.clone()));
@@ -159,7 +160,7 @@ impl JoinListener {
         self.released.borrow_mut().insert(id.into(), reason);
     }
 
-    /// Closes the port, and tells those that wait that the run is over.
+    /// Closes the port, and tells pending workers that the run is over.
     pub async fn close(&self) {
         self.closed.send_replace(true);
         self.listener.take();
@@ -167,11 +168,11 @@ impl JoinListener {
         for stream in self.waiting.take().into_values() {
             farewells.push(actix_rt::spawn(farewell(
                 stream,
-                Farewell::RunOver.to_string(),
+                CloseReason::RunOver.to_string(),
             )));
         }
         for farewell in farewells {
-            // A worker that hears nothing leaves when its time is up.
+            // Best-effort: a worker that misses the message exits after its timeout.
             let _ = farewell.await;
         }
     }
@@ -179,11 +180,11 @@ impl JoinListener {
 
 impl fmt::Debug for JoinListener {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Lobby({})", self.address)
+        write!(f, "JoinListener({})", self.address)
     }
 }
 
 async fn farewell(mut stream: Box<dyn ByteStream>, reason: String) {
-    let sent = timeout(FAREWELL_TIMEOUT, send_away(&mut *stream, &reason)).await;
+    let sent = timeout(FAREWELL_TIMEOUT, dismiss_worker(&mut *stream, &reason)).await;
     log::debug!("a worker was sent away ({reason}): {sent:?}");
 }

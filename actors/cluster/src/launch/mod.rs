@@ -1,7 +1,8 @@
-//! Starts workers: by ssh, by any command, or as pilots of Slurm. Others join by themselves, through a [`JoinListener`].
+//! Starts workers over ssh, with an arbitrary command, or as Slurm pilots. Workers that were
+//! started externally connect through a [`JoinListener`].
 //!
-//! [`Launchers::open`] turns a [`WorkerStart`] into a stream to a worker that has greeted. From there on, the worker is a
-//! peer like any other.
+//! [`Launchers::open`] turns a [`WorkerStart`] into a stream to a worker that has sent its
+//! greeting. From then on, the worker is treated like any other peer.
 //!
 //! Invariant: nothing that was started outlives the run, even if the runner is killed.
 
@@ -33,21 +34,21 @@ pub use self::join_listener::{JoinEvent, JoinListener};
 use self::slurm::Pilots;
 use self::ssh::SshSession;
 
-/// After this time the user is told what a command has said so far.
-const SILENT: Duration = Duration::from_secs(3);
+/// How long a command may take to start before its output so far is shown to the user.
+const NOTICE_DELAY: Duration = Duration::from_secs(3);
 
-/// A machine has this architecture, for which the run has no build.
+/// The run has no build for a machine's architecture.
 #[derive(Debug, thiserror::Error)]
-#[error("it has the architecture {0}, and no build of the run is for that")]
+#[error("the run has no build for its architecture ({0})")]
 pub struct UnfitError(pub String);
 
-/// Why a worker has not started. The text reads well after the worker's name and a colon.
+/// An error starting a worker. Displayed after the worker's name and a colon.
 #[derive(Debug, thiserror::Error)]
 pub enum LaunchError {
     /// A program is not installed.
     #[error("cannot start `{}`: no such program", .0.display())]
     NoProgram(OsString),
-    /// The system refuses to start or to follow a command.
+    /// Spawning or monitoring a command failed.
     #[error(transparent)]
     Io(#[from] io::Error),
     /// A file or a socket cannot be used.
@@ -57,55 +58,55 @@ pub enum LaunchError {
         doing: &'static str,
         /// The file or socket.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying OS error.
         source: io::Error,
     },
-    /// A command or a job has failed; its last words, or else how it ended.
+    /// A command or job failed. Contains its last output or, if there was none, its exit status.
     #[error("{0}")]
     Failed(String),
-    /// A command of Slurm has not ended in this time.
+    /// A Slurm command timed out.
     #[error("no answer in {} s", .0.as_secs())]
     CommandTimeout(Duration),
-    /// A step of ssh has not ended in this time.
-    #[error("no answer by ssh in {} s", .0.as_secs())]
+    /// A step of the ssh session timed out.
+    #[error("no answer over ssh in {} s", .0.as_secs())]
     SshTimeout(Duration),
-    /// A worker has not greeted in this time.
+    /// Timed out waiting for a worker's greeting.
     #[error("no worker answered in {} s (peer-timeout in runner.toml)", .0.as_secs())]
     WorkerTimeout(Duration),
     /// The host cannot run any build.
     #[error(transparent)]
     Unfit(#[from] UnfitError),
-    /// Another program listens at the socket.
+    /// Something other than a worker is listening on the socket.
     #[error("it is not the socket of a worker")]
     OtherSocket,
-    /// The worker has left after its greeting.
-    #[error("the worker has ended: {0}")]
+    /// The worker disconnected after its greeting.
+    #[error("the worker disconnected: {0}")]
     Left(#[source] io::Error),
-    /// The directory of `launch.worker-binaries` lacks this file for this platform.
-    #[error("it is {0}, and there is no {path}", path = .1.display())]
+    /// The `launch.worker-binaries` directory has no binary for this platform.
+    #[error("its platform is {0}, and {path} does not exist", path = .1.display())]
     NoBinary(String, PathBuf),
-    /// The machine has this platform, and no program was given for it.
-    #[error("it is {0}, this runner is for {own}: put a build named runner-{0} into a directory, and name that as launch.worker-binaries in runner.toml", own = own_platform())]
+    /// The machine has a different platform, and no binary was configured for it.
+    #[error("its platform is {0}, but this runner is for {own}: put a build named runner-{0} in a directory and set launch.worker-binaries in runner.toml to it", own = own_platform())]
     OtherPlatform(String),
-    /// The worker's program has been rebuilt.
+    /// The worker binary was rebuilt during the run.
     #[error("cannot send {}: it has changed since the run began", .0.display())]
     BinaryChanged(PathBuf),
-    /// No port can be opened for pilots.
+    /// Cannot open a port for pilots to connect to.
     #[error("cannot listen for pilots (--slurm-listen): {0}")]
     Listen(#[source] io::Error),
-    /// There is no secret for the pilots.
+    /// Cannot create the secret for the pilots.
     #[error(transparent)]
     Secret(#[from] SecretError),
-    /// An error, and what the command had printed by then.
+    /// An error, with the command's most recent output.
     #[error("{0}: {1}")]
-    WithWords(#[source] Box<Self>, String),
-    /// An error, and what the user can do about it.
+    WithOutput(#[source] Box<Self>, String),
+    /// An error, with a hint on how to fix it.
     #[error("{0}; {1}")]
     WithAdvice(#[source] Box<Self>, String),
 }
 
 impl LaunchError {
-    /// Converts an error of the system; for `map_err`.
+    /// Returns a function for `map_err` that wraps an I/O error.
     fn file(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> Self {
         move |source| Self::File {
             doing,
@@ -114,9 +115,9 @@ impl LaunchError {
         }
     }
 
-    fn with_words(self, words: Option<String>) -> Self {
-        match words {
-            Some(words) => Self::WithWords(Box::new(self), words),
+    fn with_output(self, output: Option<String>) -> Self {
+        match output {
+            Some(output) => Self::WithOutput(Box::new(self), output),
             None => self,
         }
     }
@@ -133,13 +134,15 @@ impl LaunchError {
 pub struct Launchers {
     options: LaunchOptions,
     binaries: Binaries,
-    /// How long a launcher may make no progress. A pilot may wait in its queue for any time.
+    /// How long a launcher may go without progress. Does not apply to pilots waiting in the Slurm
+    /// queue.
     limit: Duration,
     pilots: Pilots,
 }
 
 impl Launchers {
-    /// Starts nothing yet. `limit` is how long a launcher may make no progress.
+    /// Creates the launchers without starting anything. `limit` is how long a launcher may go
+    /// without progress.
     pub fn new(options: LaunchOptions, limit: Duration) -> Self {
         let binaries = Binaries::new(options.program.clone(), options.binaries.clone());
         Self {
@@ -150,17 +153,17 @@ impl Launchers {
         }
     }
 
-    /// Submits the pilots, if the run has any, and serves them until [`close`](Self::close). `tell` gets lines for the
-    /// user.
-    pub async fn run_pilots(&self, tell: &dyn Fn(String)) {
+    /// Submits the run's pilots, if any, and serves them until [`close`](Self::close). `notify`
+    /// receives messages for the user.
+    pub async fn run_pilots(&self, notify: &dyn Fn(String)) {
         if let Some(slurm) = &self.options.slurm {
             self.pilots
-                .run(slurm, &self.options.program, &self.binaries, tell)
+                .run(slurm, &self.options.program, &self.binaries, notify)
                 .await;
         }
     }
 
-    /// Tells a worker that connects by itself that the run has no use for it.
+    /// Tells a worker that connects to the runner that it is no longer needed.
     pub fn release(&self, start: &WorkerStart, reason: String) {
         let (join_listener, id) = match start {
             WorkerStart::Joins(id) => (self.options.join_listener.clone(), id.clone()),
@@ -172,7 +175,7 @@ impl Launchers {
         }
     }
 
-    /// Sends away the workers that wait, and cancels the pilots. Takes a few seconds at most.
+    /// Turns away pending workers and cancels the pilots. Takes a few seconds at most.
     pub async fn close(&self) {
         if let Some(join_listener) = &self.options.join_listener {
             join_listener.close().await;
@@ -180,21 +183,22 @@ impl Launchers {
         self.pilots.close().await;
     }
 
-    /// Starts a worker, or waits for one that connects. Returns the stream for its link. `tell` gets news that read well after the
-    /// worker's name.
+    /// Starts a worker, or waits for it to connect, and returns the stream for its link. `notify`
+    /// receives status messages that are displayed after the worker's name.
     ///
     /// # Errors
     /// [`LaunchError`]
     pub async fn open(
         &self,
         start: &WorkerStart,
-        tell: &dyn Fn(String),
+        notify: &dyn Fn(String),
     ) -> Result<Box<dyn ByteStream>, LaunchError> {
         loop {
-            let mut stream = self.greeted(start, tell).await?;
+            let mut stream = self.greeted(start, notify).await?;
             match begin(&mut *stream).await {
                 Ok(()) => return Ok(stream),
-                // The pilot may come back. The next wait for one ends when Slurm tells why it has left.
+                // The worker may reconnect. If a pilot does not, the next wait fails once Slurm
+                // reports why it exited.
                 Err(error) if start.connects() => {
                     log::debug!("a worker has left: {error}");
                 }
@@ -203,8 +207,8 @@ impl Launchers {
         }
     }
 
-    /// Finds out whether a worker can be started, without sending or submitting anything. Returns what is known of it.
-    /// `fits` tells whether the run has a build for an architecture.
+    /// Checks whether a worker could be started, without uploading or submitting anything, and
+    /// returns a description of it. `fits` reports whether the run has a build for an architecture.
     ///
     /// # Errors
     /// [`LaunchError`]
@@ -221,10 +225,10 @@ impl Launchers {
                 if !fits(arch) {
                     return Err(UnfitError(arch.to_owned()).into());
                 }
-                Ok(match session.lacks {
+                Ok(match session.to_upload {
                     Some(binary) => {
                         format!(
-                            "{}; it will get runner ({})",
+                            "{}; runner will be uploaded ({})",
                             session.platform,
                             bytes(binary.size)
                         )
@@ -242,7 +246,7 @@ impl Launchers {
                 }
                 Ok("its worker answers".into())
             }
-            // A connection would use the worker up.
+            // Don't connect: the worker serves only one connection.
             (WorkerStart::Socket(path), _) => {
                 path.metadata()?;
                 Ok("the socket exists".into())
@@ -254,18 +258,19 @@ impl Launchers {
         }
     }
 
-    /// Runs the command of a worker. Returns its stream once it has greeted, and its architecture.
+    /// Runs a worker's command and waits for the greeting. Returns the worker's stream and
+    /// architecture.
     async fn launch(
         &self,
         command: &str,
-        tell: &dyn Fn(String),
+        notify: &dyn Fn(String),
     ) -> Result<(Box<dyn ByteStream>, String), LaunchError> {
         let argv = ["/bin/sh", "-c", command].map(Into::into).into();
         let (mut stream, mut watch) = process::start(&self.options.program, argv).await?;
         let explain = async {
-            sleep(SILENT).await;
-            if let Some(words) = watch.last_words() {
-                tell(format!("is not ready yet; its command says: {words}"));
+            sleep(NOTICE_DELAY).await;
+            if let Some(output) = watch.stderr_tail() {
+                notify(format!("is not ready yet; its command printed: {output}"));
             }
             std::future::pending().await
         };
@@ -279,23 +284,23 @@ impl Launchers {
                 "its command started no worker: {}",
                 watch.failure(&stdout).await
             ))),
-            Err(_) => Err(LaunchError::WorkerTimeout(self.limit).with_words(watch.last_words())),
+            Err(_) => Err(LaunchError::WorkerTimeout(self.limit).with_output(watch.stderr_tail())),
         }
     }
 
     async fn greeted(
         &self,
         start: &WorkerStart,
-        tell: &dyn Fn(String),
+        notify: &dyn Fn(String),
     ) -> Result<Box<dyn ByteStream>, LaunchError> {
         match start {
             WorkerStart::Ssh(host) => {
                 let session =
                     SshSession::open(host, &self.options, &self.binaries, self.limit).await?;
-                Ok(Box::new(session.start(host, tell).await?))
+                Ok(Box::new(session.start(host, notify).await?))
             }
             WorkerStart::Command(command) => {
-                let (stream, _) = self.launch(command, tell).await?;
+                let (stream, _) = self.launch(command, notify).await?;
                 Ok(stream)
             }
             WorkerStart::Socket(path) => {
@@ -312,7 +317,9 @@ impl Launchers {
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,
             WorkerStart::Joins(id) => match &self.options.join_listener {
                 Some(join_listener) => Ok(join_listener.take(id).await),
-                None => Err(LaunchError::Failed("this run does not listen".into())),
+                None => Err(LaunchError::Failed(
+                    "this run is not listening for workers".into(),
+                )),
             },
         }
     }
@@ -321,47 +328,48 @@ impl Launchers {
 /// How one worker is started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerStart {
-    /// By ssh.
+    /// Over ssh.
     Ssh(SshHost),
-    /// By this command for `sh`, whose standard input and output are those of the worker.
+    /// By running this command with `sh`. Its standard input and output are connected to the
+    /// worker.
     Command(String),
-    /// The worker runs already, and listens at this unix socket.
+    /// The worker is already running and listens on this Unix socket.
     Socket(PathBuf),
-    /// As the pilot with this number, from 1.
+    /// As the Slurm pilot with this number (1-based).
     Pilot(u32),
-    /// By somebody else. It has come to the run's lobby with this id.
+    /// Externally. The worker has connected to the run's [`JoinListener`] with this id.
     Joins(String),
 }
 
 impl WorkerStart {
-    /// Whether the worker connects to the runner, so that the run can only wait for it.
+    /// Whether the worker initiates the connection, in which case the run can only wait for it.
     pub fn connects(&self) -> bool {
         matches!(self, Self::Pilot(_) | Self::Joins(_))
     }
 
-    /// Returns the advice for a worker that cannot keep the inputs.
+    /// Returns the hint to show when a worker cannot store the inputs.
     pub fn store_advice(&self) -> String {
         let key = match self {
             Self::Ssh(_) => "launch.ssh.store",
             Self::Command(_) | Self::Socket(_) | Self::Joins(_) => "the worker's --store",
             Self::Pilot(_) => "launch.slurm.store",
         };
-        format!("set {key} to a private directory that has room and where programs can run")
+        format!("set {key} to a private directory that has free space and allows execution")
     }
 }
 
-/// What all workers of a run share.
+/// Options shared by all workers of a run.
 #[derive(Clone, Debug, Default)]
 pub struct LaunchOptions {
-    /// This program: the worker for machines of this platform.
+    /// The current executable, which is also the worker binary for this platform.
     pub program: PathBuf,
-    /// The directory with programs for other platforms (`launch.worker-binaries`).
+    /// The directory with binaries for other platforms (`launch.worker-binaries`).
     pub binaries: Option<PathBuf>,
-    /// The options of ssh.
+    /// Options for ssh.
     pub ssh: SshOptions,
-    /// The options of Slurm, if the run has pilots.
+    /// Options for Slurm, if the run uses pilots.
     pub slurm: Option<SlurmOptions>,
-    /// Where workers join, if the run listens for them.
+    /// The listener that workers connect to, if the run has one.
     pub join_listener: Option<Rc<JoinListener>>,
 }
 
@@ -370,7 +378,7 @@ pub struct LaunchOptions {
 pub struct SshOptions {
     /// The program; `None` for `ssh`.
     pub program: Option<String>,
-    /// Arguments before all others.
+    /// Extra arguments, passed before all others.
     pub args: Vec<String>,
     /// The workers' `--store`.
     pub store: Option<String>,
@@ -381,11 +389,11 @@ pub struct SshOptions {
 pub struct SlurmOptions {
     /// The number of pilots.
     pub pilots: u32,
-    /// More arguments for `sbatch`.
+    /// Additional arguments for `sbatch`.
     pub args: Vec<String>,
-    /// Where this machine listens for them; `None`: any port of all addresses.
+    /// The address to listen on for pilots. `None` means any free port on all interfaces.
     pub listen: Option<SocketAddr>,
-    /// The `HOST:PORT` that they connect to, if it is not the same.
+    /// The `HOST:PORT` that pilots connect to, if it differs from the listening address.
     pub connect: Option<String>,
     /// A directory that the nodes share with this machine, at the same absolute path.
     pub directory: PathBuf,

@@ -1,4 +1,4 @@
-//! A command whose standard input and output are a stream.
+//! Runs a command and exposes its standard input and output as a byte stream.
 
 use std::ffi::OsString;
 use std::io::{self, Read};
@@ -22,19 +22,21 @@ use tokio::time::timeout;
 
 use super::LaunchError;
 
-/// The number of bytes that are kept of the end of standard error.
-const KEPT: usize = 4096;
-/// The number of lines of it that explain a failure.
+/// How many trailing bytes of standard error are kept.
+const STDERR_TAIL_BYTES: usize = 4096;
+/// How many trailing lines of output are included in an error.
 const SHOWN_LINES: usize = 3;
-/// The script of ssh prints this on standard error first. What comes before it, such as a banner, explains no failure.
-const BEGUN: &str = "flotilla-begun\n";
+/// The marker that the ssh script prints first on standard error. Anything before it, such as a
+/// login banner, is omitted from errors.
+const START_MARKER: &str = "flotilla-begun\n";
 /// How long a command that has closed its output may take to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The standard input and output of a command. Dropping it sends SIGTERM to the command and its children.
+/// The standard input and output of a command. Dropping it sends SIGTERM to the command and its
+/// children.
 pub(super) type CommandStream = BufReader<Duplex<pipe::Receiver, pipe::Sender>>;
 
-/// What a command prints on standard error, and how it ends.
+/// Tracks a command's standard error and exit status.
 pub(super) struct CommandWatch {
     state: Arc<Mutex<CommandState>>,
     ended: watch::Receiver<()>,
@@ -46,21 +48,23 @@ struct CommandState {
     status: Option<ExitStatus>,
 }
 
-/// Ends a command when it is dropped.
+/// Terminates a command on drop.
 struct Terminator(Pid, Arc<Mutex<CommandState>>);
 
 impl Drop for Terminator {
     fn drop(&mut self) {
         if lock(&self.1).status.is_none() {
-            // The command has no group of its own in its first moments.
+            // Immediately after spawning, the command does not have its own process group yet, so
+            // fall back to signalling the process itself.
             let _ = kill_process_group(self.0, Signal::TERM)
                 .or_else(|_| kill_process(self.0, Signal::TERM));
         }
     }
 }
 
-/// Starts a command. It has no terminal, so it cannot prompt and gets no Ctrl-C, and it gets SIGTERM if this process
-/// dies. `program` is this program, which prepares that.
+/// Spawns a command. The command has no controlling terminal, so it cannot prompt and does not
+/// receive Ctrl-C, and it is sent SIGTERM if this process dies. `program` is the current
+/// executable, which sets this up.
 pub(super) async fn start(
     program: &Path,
     argv: Vec<OsString>,
@@ -68,15 +72,16 @@ pub(super) async fn start(
     if let Some(name) = argv.first().filter(|name| which::which(name).is_err()) {
         return Err(LaunchError::NoProgram(name.clone()));
     }
-    let words = preparation::command(program.as_os_str(), &[PrepareStep::Attendant], argv);
-    // The file may have been removed since the run began.
+    let wrapped = preparation::command(program.as_os_str(), &[PrepareStep::Attendant], argv);
+    // The executable may have been deleted since the run started, so fall back to the image of the
+    // running process.
     let mut command = Command::new(if program.exists() {
         program.to_owned()
     } else {
         own_program()
     });
     command
-        .args(words.iter().skip(1))
+        .args(wrapped.iter().skip(1))
         .env_remove(marker::VARIABLE)
         .env_remove(JOIN_SECRET_VARIABLE);
     command
@@ -87,11 +92,13 @@ pub(super) async fn start(
     let (started, outcome) = oneshot::channel();
     let (ending, ended) = watch::channel(());
     let shared = Arc::clone(&state);
-    // A thread of its own: the children of the main thread are taken for orphans of tests.
+    // Spawn from a dedicated thread, because children of the main thread are treated as orphans
+    // left behind by tests.
     std::thread::Builder::new()
         .name("launch".into())
         .spawn(move || {
-            // If nobody waits for the command any more, the failed send drops its terminator, which ends it.
+            // If the caller has gone away, the failed send drops the `Terminator`, which terminates
+            // the command.
             match command.spawn() {
                 Ok(mut child) => {
                     let terminator = Terminator(Pid::from_child(&child), Arc::clone(&shared));
@@ -116,21 +123,22 @@ pub(super) async fn start(
 }
 
 fn follow(mut child: Child, state: &Mutex<CommandState>) {
-    let mut buffer = [0; KEPT];
+    let mut buffer = [0; STDERR_TAIL_BYTES];
     while let Some(Ok(count @ 1..)) = child.stderr.as_mut().map(|stderr| stderr.read(&mut buffer)) {
         log::info!(
-            "a launcher says: {}",
+            "launcher stderr: {}",
             untrusted_text(buffer[..count].trim_ascii(), LONG)
         );
         let kept = &mut lock(state).stderr;
         kept.extend_from_slice(&buffer[..count]);
-        kept.drain(..kept.len().saturating_sub(KEPT));
+        kept.drain(..kept.len().saturating_sub(STDERR_TAIL_BYTES));
     }
     let status = child.wait().ok();
     lock(state).status = status;
 }
 
-/// Runs a command to its end, for at most `limit`. Returns its output and its last words, or why it has failed.
+/// Runs a command to completion, with `limit` as the timeout. Returns its standard output and the
+/// tail of its standard error.
 pub(super) async fn output(
     program: &Path,
     argv: Vec<OsString>,
@@ -141,46 +149,46 @@ pub(super) async fn output(
     timeout(limit, stream.read_to_end(&mut bytes))
         .await
         .map_err(|_| LaunchError::CommandTimeout(limit))??;
-    let words = watch.failure(&[]).await;
+    let message = watch.failure(&[]).await;
     match watch.status() {
         Some(status) if status.success() => {
-            Ok([String::from_utf8_lossy(&bytes).into_owned(), words])
+            Ok([String::from_utf8_lossy(&bytes).into_owned(), message])
         }
-        _ => Err(LaunchError::Failed(words)),
+        _ => Err(LaunchError::Failed(message)),
     }
 }
 
 impl CommandWatch {
-    /// Returns why a command has closed its output: its last words there (`stdout`) and on standard error, or else how it
-    /// ended.
+    /// Explains why a command closed its output, using the last lines of `stdout` and standard
+    /// error or, if both are empty, the exit status.
     pub(super) async fn failure(&mut self, stdout: &[u8]) -> String {
         let _ = timeout(EXIT_TIMEOUT, self.ended.changed()).await;
-        match (self.last_words(), last_lines(stdout), self.status()) {
+        match (self.stderr_tail(), last_lines(stdout), self.status()) {
             (Some(error), Some(output), _) => format!("{error}; {output}"),
-            (Some(words), None, _) | (None, Some(words), _) => words,
-            (None, None, Some(status)) => format!("it ended ({status}) without a message"),
-            (None, None, None) => "its output is not that of `runner worker`".into(),
+            (Some(message), None, _) | (None, Some(message), _) => message,
+            (None, None, Some(status)) => format!("it exited ({status}) without a message"),
+            (None, None, None) => "its output does not come from `runner worker`".into(),
         }
     }
 
-    /// Returns how the command has ended, if it has.
+    /// Returns the exit status, if the command has exited.
     pub(super) fn status(&self) -> Option<ExitStatus> {
         lock(&self.state).status
     }
 
     /// Returns the last lines of standard error as one line.
-    pub(super) fn last_words(&self) -> Option<String> {
+    pub(super) fn stderr_tail(&self) -> Option<String> {
         let state = lock(&self.state);
         last_lines(
             String::from_utf8_lossy(&state.stderr)
-                .rsplit(BEGUN)
+                .rsplit(START_MARKER)
                 .next()?
                 .as_bytes(),
         )
     }
 }
 
-/// Returns the last lines of a text as one line that is safe to print.
+/// Joins the last lines of `text` into a single line that is safe to print.
 pub(super) fn last_lines(text: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(text);
     let lines: Vec<&str> = text

@@ -1,4 +1,4 @@
-//! Starts a worker by ssh, over one connection. The host needs a POSIX shell and nothing else.
+//! Starts a worker over a single ssh connection. The host only needs a POSIX shell.
 //!
 //! ```text
 //!  runner                            host
@@ -26,29 +26,33 @@ use super::{LaunchError, LaunchOptions, SshOptions};
 
 const HOST: &str = "flotilla-host";
 const SEND: &str = "flotilla-send";
-/// The maximum time to connect and log in. By itself, ssh waits two minutes for a machine that is off.
+/// The timeout for connecting and logging in. By default, ssh waits two minutes for a machine that
+/// is down.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The exit code of ssh for an error of its own.
+/// The exit code that ssh uses for its own errors.
 const SSH_ERROR: i32 = 255;
 
-/// What the host runs. The login shell may be csh or fish, so this is one line without `'`, `!` and `\`.
+/// The script that runs on the host. The login shell may be csh or fish, so it is sent as a single
+/// line with no inner `'`, `!` or `\`.
 ///
-/// The program is kept in the store, if one is named, because the home may be unusable. It gets its name only once it is
-/// complete, and that name ends in its checksum, so a copy that was damaged later is sent again. BusyBox may lack
-/// `cksum`. Programs that were not used for a month are removed.
+/// The binary is cached in the store if one is configured, because the home directory may be
+/// unusable. It is renamed into place only once complete, and its name ends in its checksum, so a
+/// copy that is later corrupted is uploaded again. BusyBox may lack `cksum`. Binaries that have not
+/// been used for a month are removed.
 ///
-/// Name, size and checksum are easy to forge, so the program must be the user's own, and no other user may be able to
-/// write to its directory or to one above. A sticky one such as `/tmp` may be above. New directories have mode 0700, or
-/// 0711 for root, whose tests run as another user and must reach the program and the store.
+/// Name, size and checksum are easy to forge, so the binary must be owned by the user, and neither
+/// its directory nor any ancestor may be writable by other users. Sticky ancestors such as `/tmp`
+/// are allowed. New directories have mode 0700, or 0711 for root, whose tests run as another user
+/// and need access to the binary and the store.
 const SCRIPT: &str = r#"sh -c 'echo flotilla-begun >&2; echo; echo flotilla-host $(uname -sm);
- read -r name size jobs store || { echo "ssh gives the command no input (StdinNull, -n)" >&2; exit 1; };
+ read -r name size jobs store || { echo "ssh does not forward standard input (StdinNull, -n)" >&2; exit 1; };
  case $store in "~" | "~/"*) store=$HOME${store#?};; esac;
  d=${store:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla}/bin; new=;
  whole() { [ -O "$1" ] && [ -x "$1" ] && [ $(wc -c <"$1") -eq $size ]; };
  named() { echo "$d/$name-$({ cksum || md5sum; } <"$1" 2>/dev/null | tr -cd 0-9a-f)"; };
  run() { touch "$1" 2>/dev/null; exec "$1" --subcommand=worker --jobs=$jobs ${store:+"--store=$store"}; };
- fail() { rm -f "$new" 2>/dev/null; echo "cannot keep runner in $d$1; set launch.ssh.store to a private directory that has room and where programs can run" >&2; exit 1; };
+ fail() { rm -f "$new" 2>/dev/null; echo "cannot keep runner in $d$1; set launch.ssh.store to a private directory that has free space and allows execution" >&2; exit 1; };
  private() { set -- "$1" $(ls -ldn "$1");
   [ -O "$1" ] || [ "$4" = 0 ] || fail ": $1 belongs to another user";
   case $2 in ?????w* | ????????w*)
@@ -63,18 +67,18 @@ const SCRIPT: &str = r#"sh -c 'echo flotilla-begun >&2; echo; echo flotilla-host
  head -c $size >"$new" && whole "$new" && f=$(named "$new") && mv -f "$new" "$f" || fail;
  run "$f"'"#;
 
-/// A host that has said whether it has the program.
+/// An ssh session in which the host has reported whether it has the worker binary.
 pub(super) struct SshSession {
     stream: CommandStream,
     watch: CommandWatch,
     limit: Duration,
     pub platform: String,
-    /// The program, if the host lacks it.
-    pub lacks: Option<WorkerBinary>,
+    /// The binary to upload, if the host lacks it.
+    pub to_upload: Option<WorkerBinary>,
 }
 
 impl SshSession {
-    /// Logs in. `limit` is the time for each step.
+    /// Logs in. `limit` is the timeout for each step.
     pub(super) async fn open(
         host: &SshHost,
         options: &LaunchOptions,
@@ -87,12 +91,12 @@ impl SshSession {
             watch,
             limit: limit.min(LOGIN_TIMEOUT),
             platform: String::new(),
-            lacks: None,
+            to_upload: None,
         };
         let uname = session
             .logged_in()
             .await
-            .map_err(|error| explained(error, host))?;
+            .map_err(|error| with_hint(error, host))?;
         session.limit = limit;
         session.platform = platform(&uname);
         let binary = binaries.get(&session.platform).await?;
@@ -104,22 +108,22 @@ impl SshSession {
         let (answer, _) = session
             .line(&[SEND, WORKER])
             .await
-            .map_err(|error| explained(error, host))?;
-        session.lacks = (answer == SEND).then_some(binary);
+            .map_err(|error| with_hint(error, host))?;
+        session.to_upload = (answer == SEND).then_some(binary);
         Ok(session)
     }
 
-    /// Sends the program if the host lacks it. Returns the stream of a worker that has greeted.
+    /// Uploads the binary if necessary, waits for the worker's greeting, and returns its stream.
     pub(super) async fn start(
         mut self,
         host: &SshHost,
-        tell: &dyn Fn(String),
+        notify: &dyn Fn(String),
     ) -> Result<CommandStream, LaunchError> {
-        let Some(binary) = self.lacks.take() else {
+        let Some(binary) = self.to_upload.take() else {
             return Ok(self.stream);
         };
-        tell(format!(
-            "gets this version of runner ({})",
+        notify(format!(
+            "is receiving this version of runner ({})",
             bytes(binary.size)
         ));
         let unreadable = LaunchError::file("read", &binary.path);
@@ -132,7 +136,7 @@ impl SshSession {
             file.read_exact(piece).map_err(&unreadable)?;
             hasher.update(piece);
             left -= piece.len() as u64;
-            // The host would keep other content under this name.
+            // Withhold the last chunk, or the host would cache the wrong content under this name.
             if left == 0 && !binary.has(hasher.digest()) {
                 return Err(LaunchError::BinaryChanged(binary.path.clone()));
             }
@@ -140,15 +144,16 @@ impl SshSession {
         }
         self.line(&[WORKER])
             .await
-            .map_err(|error| explained(error, host))?;
+            .map_err(|error| with_hint(error, host))?;
         Ok(self.stream)
     }
 
-    /// Waits for the first line of the script. Returns the output of `uname` in it.
+    /// Waits for the script's first line, and returns the `uname` output that it contains.
     async fn logged_in(&mut self) -> Result<String, LaunchError> {
         match self.line(&[HOST]).await {
             Ok((_, uname)) => Ok(uname),
-            // A banner may be all that was printed, and would be no reason by itself.
+            // The login succeeded, but the script did not start. Say so, because the only output
+            // may be a login banner, which would not explain the failure.
             Err(error)
                 if self
                     .watch
@@ -165,12 +170,12 @@ impl SshSession {
 
     async fn line(
         &mut self,
-        words: &[&'static str],
+        markers: &[&'static str],
     ) -> Result<(&'static str, String), LaunchError> {
-        match timeout(self.limit, find_line(&mut self.stream, words)).await {
+        match timeout(self.limit, find_line(&mut self.stream, markers)).await {
             Ok(Ok(line)) => Ok(line),
             Ok(Err(stdout)) => Err(LaunchError::Failed(self.watch.failure(&stdout).await)),
-            Err(_) => Err(self.late()),
+            Err(_) => Err(self.timeout_error()),
         }
     }
 
@@ -178,60 +183,60 @@ impl SshSession {
         match timeout(self.limit, self.stream.write_all(bytes)).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(LaunchError::Failed(self.watch.failure(&[]).await)),
-            Err(_) => Err(self.late()),
+            Err(_) => Err(self.timeout_error()),
         }
     }
 
-    fn late(&self) -> LaunchError {
-        LaunchError::SshTimeout(self.limit).with_words(self.watch.last_words())
+    fn timeout_error(&self) -> LaunchError {
+        LaunchError::SshTimeout(self.limit).with_output(self.watch.stderr_tail())
     }
 }
 
 fn argv(host: &SshHost, options: &SshOptions) -> Vec<OsString> {
-    // Of two values for one option, ssh takes the first: the user's.
+    // If an option is given twice, ssh uses the first value, so the user's arguments win.
     let own = "-T -a -x -o BatchMode=yes -o ClearAllForwardings=yes -o RemoteCommand=none";
-    let mut words = vec![options.program.clone().unwrap_or_else(|| "ssh".into())];
-    words.extend(
+    let mut args = vec![options.program.clone().unwrap_or_else(|| "ssh".into())];
+    args.extend(
         options
             .args
             .iter()
             .cloned()
             .chain(own.split(' ').map(String::from)),
     );
-    words.extend(host.port.map(|port| format!("-p{port}")));
-    words.extend([
+    args.extend(host.port.map(|port| format!("-p{port}")));
+    args.extend([
         "--".into(),
         host.destination.clone(),
         SCRIPT.replace('\n', ""),
     ]);
-    words.into_iter().map(OsString::from).collect()
+    args.into_iter().map(OsString::from).collect()
 }
 
-/// Adds what the user can do about the last words of ssh, or of the host.
-fn explained(error: LaunchError, host: &SshHost) -> LaunchError {
+/// Adds a hint to the error if the output of ssh or the host indicates a known problem.
+fn with_hint(error: LaunchError, host: &SshHost) -> LaunchError {
     let advice = advice(&error.to_string(), host);
     error.with_advice(advice)
 }
 
-fn advice(words: &str, host: &SshHost) -> Option<String> {
+fn advice(output: &str, host: &SshHost) -> Option<String> {
     let port = host
         .port
         .map(|port| format!("-p {port} "))
         .unwrap_or_default();
     let host = format!("{port}{}", host.destination);
-    if words.contains("Host key verification failed") {
+    if output.contains("Host key verification failed") {
         Some(format!(
             "its host key is unknown or has changed: check it with `ssh {host}`"
         ))
-    } else if words.contains("Permission denied (") {
+    } else if output.contains("Permission denied (") {
         Some(format!(
-            "runner cannot type a password: use a key (`ssh-copy-id {host}`) or an open ControlMaster"
+            "runner cannot enter a password: use a key (`ssh-copy-id {host}`) or an open ControlMaster"
         ))
-    } else if words.contains("GLIBC_")
-        || words.contains(": not found") && words.contains("/runner-")
+    } else if output.contains("GLIBC_")
+        || output.contains(": not found") && output.contains("/runner-")
     {
         Some(
-            "this build of runner does not run there: put one that does into the directory of launch.worker-binaries"
+            "this build of runner does not run there: put a compatible one in the launch.worker-binaries directory"
                 .into(),
         )
     } else {

@@ -1,4 +1,4 @@
-//! The actor that starts and ends the proxies of peers.
+//! The actor that starts and stops peer proxies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,34 +13,37 @@ use actix::{
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Cases, EventKind, ExecSettings, Fingerprint, PeerNews, PeerPart, Stacks};
+use flotilla_messages::{
+    Cases, EventKind, ExecSettings, Fingerprint, PeerRole, PeerUpdate, Stacks,
+};
 use flotilla_net::link;
 use flotilla_os::starting_threads;
 use flotilla_runtime::{reactor_now, run_later};
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::peers::{LocalShare, RunParts, StopPeers};
-use flotilla_scheduler::{Candidates, HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
+use flotilla_scheduler::{Candidates, CountTests, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 use flotilla_store::inputs::{Bases, ScanError, Selection, StatCache, scan};
 
 use super::PeersOptions;
 use super::core::{Effect, Input, PeersCore};
-use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
+use super::estimate::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::{JoinEvent, Launchers, WorkerStart};
 use crate::proxy::{
-    CaseMaker, Distrust, JobInputs, JobTerms, PeerLimits, PeerProxy, Platform, PortDialler,
+    CaseMaker, Distrust, JobInputs, JobSettings, PeerLimits, PeerProxy, Platform, PortDialler,
     ProxyEvent, ProxyEventKind, Reach, Scan, StopProxy, Target, Turns,
 };
 
-/// The most hosts of refused workers that a run names: anybody can connect.
+/// Maximum number of hosts whose rejected workers are reported. Anyone can connect, so this must be
+/// bounded.
 const MAX_REFUSED_HOSTS: usize = 8;
 
-/// Maximum time to tell peers that the run is over.
-const LAST_WORDS: Duration = Duration::from_secs(1);
-/// The interval at which the scheduler is asked whether it wants more peers.
+/// The timeout for notifying peers that the run is over.
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often the scheduler is polled for whether it needs more peers.
 const DEMAND_EVERY: Duration = Duration::from_millis(200);
-/// Why a peer is not used until it is dialled.
+/// The reason shown for a peer that has not been dialled.
 const UNNEEDED: &str = "there was too little work for it";
 
 /// The peers of one run.
@@ -56,47 +59,48 @@ pub struct Peers {
     scheduler: Addr<Scheduler>,
     aggregator: Addr<ResultAggregator>,
     local_share: LocalShare,
-    /// Whether the inputs are looked for already, or known.
+    /// Whether the input scan has started.
     scanned: bool,
-    /// When that began, until a peer has joined.
+    /// When the scan started. Cleared when the first peer joins.
     joining_since: Option<Instant>,
-    /// The terms of the job for all peers, once the inputs are known.
-    job: Option<Rc<JobTerms>>,
+    /// The job settings shared by all peers, available once the inputs are scanned.
+    job: Option<Rc<JobSettings>>,
     scans: Scans,
     core: PeersCore,
-    /// The latest proxy of each peer, by the peer's number, while the peer has one.
+    /// The current proxy of each peer that has one, by peer index.
     proxies: BTreeMap<usize, Addr<PeerProxy>>,
-    /// The number of the peer that each executor is or was. A peer that returns is a new executor.
+    /// The peer index of every current or past executor. A peer that reconnects becomes a new
+    /// executor.
     executors: BTreeMap<ExecutorId, usize>,
-    /// The number of the last executor; 0 is this machine.
+    /// The most recently allocated executor id. 0 is this machine.
     last_executor: u32,
     dialler: PortDialler,
     launchers: Rc<Launchers>,
-    /// The workers that have arrived before the inputs were known.
+    /// Workers that connected before the scan finished.
     early_workers: Vec<Target>,
-    /// The hosts of which the user was told that a worker there had other keys.
+    /// Hosts for which a rejected worker has already been reported.
     refused_hosts: Vec<String>,
-    /// The caveats that the user has seen.
+    /// Caveats that have already been reported.
     caveats: BTreeSet<String>,
     over: bool,
 }
 
-/// The pause of this peer is over: it may be dialled again.
+/// This peer's backoff has elapsed, so it can be dialled again.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct PauseOver(usize);
 
-/// Something has happened at the port for workers.
+/// An event from the listener for workers.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct FromJoinListener(JoinEvent);
 
-/// The scan for inputs has ended.
+/// The input scan has finished.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct Scanned(Result<Vec<JobInputs>, InputsError>);
 
-/// Why the inputs for peers are not known.
+/// An error scanning the inputs for peers.
 #[derive(Debug, thiserror::Error)]
 enum InputsError {
     #[error(transparent)]
@@ -107,18 +111,20 @@ enum InputsError {
     Thread(#[from] std::io::Error),
 }
 
-/// The scans of the inputs. Each peer is offered the first one, since it may have its blobs already.
+/// The input scans of a run. Every peer is offered the first scan, since it may already have those
+/// blobs.
 ///
-/// If a peer lacks a file whose scanned content is gone, it is offered a later scan. It then has the inputs as they are
-/// now, like this machine, and its verdicts name the changed files. To leave the file out would fail the tests that load it.
+/// If a peer needs a file that has changed since then, it is offered a later scan. It then sees the
+/// current inputs, like this machine, and its verdicts list the changed files. Omitting the file
+/// instead would fail the tests that load it.
 #[derive(Default)]
 struct Scans {
     first: Option<Rc<Scan>>,
-    /// The latest of the other scans.
+    /// The most recent rescan.
     latest: Option<Rc<Scan>>,
-    /// The scan that each peer gets instead of the first, by the number of the peer.
+    /// The rescan offered to each peer in place of the first scan, by peer index.
     offered: BTreeMap<usize, Rc<Scan>>,
-    /// The peers that wait for a scan to end.
+    /// The peers that are waiting for a rescan to finish.
     waiting: Vec<usize>,
 }
 
@@ -131,7 +137,7 @@ impl Peers {
         run: RunParts,
         local_share: LocalShare,
     ) -> Self {
-        // Each link fills in what depends on its peer. The number of tests is set later.
+        // Each proxy fills in the peer-specific fields. The number of tests is set later.
         let packet = WorkPacket {
             offers_all: true,
             client_root: root.to_string_lossy().into_owned(),
@@ -178,7 +184,8 @@ impl Peers {
         }
     }
 
-    /// Begins as soon as that is expected to pay off. `join` is the expected time to join, once it has been read.
+    /// Periodically checks whether peers would save time, and starts using them as soon as they
+    /// would. `join` caches the expected join time after it is first read.
     fn estimate(&self, started: Instant, join: Option<Duration>, context: &mut Context<Self>) {
         run_later(context, ESTIMATE_EVERY, move |this, context| {
             let join = join.unwrap_or_else(|| this.join_time().expected());
@@ -204,14 +211,14 @@ impl Peers {
         JoinTime::new(self.options.cache.with_file_name("joins"), &self.root)
     }
 
-    /// Begins to bring peers in, now that they are worthwhile.
+    /// Starts bringing peers into the run.
     fn begin(&mut self, context: &mut Context<Self>) {
         if !self.over
             && let Some(daemon) = &self.options.daemon
         {
             daemon.watch(context.address().recipient());
         }
-        // Pilots wait in their queue while the inputs are read.
+        // Submit the pilots now, so that their queue time overlaps with the input scan.
         let launchers = Rc::clone(&self.launchers);
         let aggregator = self.aggregator.clone();
         actix_rt::spawn(async move {
@@ -226,7 +233,7 @@ impl Peers {
             ));
             let own = context.address();
             actix_rt::spawn(
-                join_listener.serve(Rc::new(move |news| own.do_send(FromJoinListener(news)))),
+                join_listener.serve(Rc::new(move |event| own.do_send(FromJoinListener(event)))),
             );
         }
         if !self.options.peers.is_empty() || self.options.launch.join_listener.is_some() {
@@ -251,24 +258,25 @@ impl Peers {
         self.aggregator.do_send(AggregatorMsg::notice(text));
     }
 
-    /// Records why a peer that the core does not know yet runs no tests for now.
+    /// Records why a peer that has not been added to the core is idle.
     fn idle(&self, peer: &Target, reason: &str) {
-        self.report(EventKind::Peer(PeerNews {
+        self.report(EventKind::Peer(PeerUpdate {
             peer: peer.name.clone(),
-            part: PeerPart::Idle {
+            part: PeerRole::Idle {
                 reason: reason.to_owned(),
             },
         }));
     }
 
-    /// Records one reason for all peers. Does nothing once the core has them.
+    /// Records the same idle reason for all peers. Does nothing once the peers have been passed to
+    /// the core.
     fn all_idle(&self, reason: &str) {
         for peer in &self.options.peers {
             self.idle(peer, reason);
         }
     }
 
-    /// Finds the inputs, on a thread that the run's end does not wait for.
+    /// Scans the inputs on a detached thread, so that the run can finish without waiting for it.
     fn scan(&self, context: &mut Context<Self>) {
         let platforms = self.options.platforms.clone();
         let bases = self.options.bases.clone();
@@ -276,11 +284,11 @@ impl Peers {
         let own = context.address();
         let watch = Arc::clone(&self.watch);
         let again = self.job.is_some();
-        let life = move || {
+        let scan_all = move || {
             let mut cache = StatCache::load(cache);
             let mut inputs = |(platform, mut selection): (Platform, Selection)| {
                 if again {
-                    // A file that was deleted since the first scan is no error now.
+                    // On a rescan, a file that has since been deleted is not an error.
                     selection
                         .chosen
                         .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
@@ -303,15 +311,15 @@ impl Peers {
         };
         if let Err(error) = std::thread::Builder::new()
             .name("inputs".into())
-            .spawn(life)
+            .spawn(scan_all)
         {
             context.notify(Scanned(Err(error.into())));
         }
     }
 
-    /// Asks the scheduler for the number of tests, which each peer writes to its log, and then brings the peers in.
+    /// Fetches the number of tests from the scheduler (peers log it), and then brings the peers in.
     fn count(&self, inputs: Scan, context: &mut Context<Self>) {
-        let asked = self.scheduler.send(HowMany).into_actor(self);
+        let asked = self.scheduler.send(CountTests).into_actor(self);
         context.spawn(asked.map(|tests, this, context| {
             this.packet.tests = tests.unwrap_or_default();
             if !this.over {
@@ -339,7 +347,7 @@ impl Peers {
                 return;
             }
         };
-        let job = Rc::new(JobTerms {
+        let job = Rc::new(JobSettings {
             dialler: self.dialler.clone(),
             packet: self.packet.clone(),
             limits: self.limits,
@@ -348,7 +356,7 @@ impl Peers {
             cases: maker,
             turns: Turns::default(),
             joins: self.scheduler.clone().recipient(),
-            news: self.scheduler.clone().recipient(),
+            executor_events: self.scheduler.clone().recipient(),
             owner: context.address().recipient(),
         });
         self.job = Some(job);
@@ -362,7 +370,7 @@ impl Peers {
         self.follow_demand(context);
     }
 
-    /// Offers this peer a later scan than its last one.
+    /// Offers this peer a newer scan than the one it was last offered.
     fn rescan(&mut self, peer: usize, context: &mut Context<Self>) {
         let latest = self.scans.latest.as_ref().map(Rc::as_ptr);
         if latest != self.scans.offered.get(&peer).map(Rc::as_ptr) {
@@ -375,7 +383,8 @@ impl Peers {
         }
     }
 
-    /// Dials the peers that waited for this scan. If it has failed, they soon ask for another.
+    /// Dials the peers that were waiting for this scan. If the scan failed, they will soon request
+    /// another rescan.
     fn rescanned(&mut self, scanned: Result<Scan, InputsError>, context: &mut Context<Self>) {
         match scanned {
             Ok(inputs) => self.scans.latest = Some(Rc::new(inputs)),
@@ -393,7 +402,7 @@ impl Peers {
         self.handle(Input::PauseOver(peer), context);
     }
 
-    /// Brings in as many peers as the scheduler wants, from now on.
+    /// Keeps polling the scheduler, and dials as many peers as it needs.
     fn follow_demand(&mut self, context: &mut Context<Self>) {
         run_later(context, DEMAND_EVERY, |this, context| {
             if !this.over {
@@ -443,14 +452,14 @@ impl Peers {
                     daemon.unresponsive(key, &reason);
                 }
             }
-            Effect::Part { peer, part } => self.report(EventKind::Peer(PeerNews { peer, part })),
+            Effect::Part { peer, part } => self.report(EventKind::Peer(PeerUpdate { peer, part })),
             Effect::Notice(text) => self.notice(text),
             Effect::Candidates(candidates) => self.scheduler.do_send(candidates),
             Effect::NoneLeft { reason } => self.give_up(reason),
         }
     }
 
-    /// Tells the scheduler that the tests which this machine cannot run wait in vain.
+    /// Notifies the scheduler that no peer is left for the tests that this machine cannot run.
     fn give_up(&self, reason: String) {
         if let LocalShare::Nothing(executor) = self.local_share {
             let kind = ExecutorEventKind::Lost { reason };
@@ -477,7 +486,7 @@ impl Peers {
         self.executors.insert(executor, number);
     }
 
-    /// Sets the initial estimate of a peer's speed: the daemon's value from earlier runs.
+    /// Seeds the estimate of a peer's speed with the daemon's value from previous runs.
     fn rate(&self, executor: ExecutorId, key: Option<Fingerprint>) {
         if let (Some(key), Some(daemon)) = (key, &self.options.daemon)
             && let Some(permille) = daemon.rate(key)
@@ -509,13 +518,13 @@ impl Actor for Peers {
             Some(after) => {
                 let seconds = after.as_secs();
                 self.all_idle(&format!(
-                    "the run was too short: peers are asked after {seconds} s (--network-min-seconds)"
+                    "the run was too short: peers are used after {seconds} s (--network-min-seconds)"
                 ));
                 context.run_later(after, Self::begin);
             }
             None => {
                 self.all_idle(
-                    "the run was so short that it would have saved no time (--network-min-seconds 0 asks peers at once)",
+                    "the run was too short to benefit from it (--network-min-seconds 0 uses peers immediately)",
                 );
                 self.estimate(reactor_now(), None, context);
             }
@@ -558,7 +567,7 @@ impl Handler<ProxyEvent> for Peers {
             }
             ProxyEventKind::Caveat(caveat) => {
                 let text = format!("{name}: {caveat}");
-                // The machines of a pool are alike.
+                // Machines in a pool tend to be identical, so report each caveat only once.
                 if self.caveats.insert(caveat) {
                     self.notice(text);
                 }
@@ -571,7 +580,8 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEventKind::Joined { key, sent, after } => {
                 self.handle(Input::Joined { peer, sent, after }, context);
                 self.rate(executor, key);
-                // A worker's time says nothing about daemons: it may have waited in a queue.
+                // Only record the join time of a daemon. A worker may have waited in a queue, which
+                // would distort the estimate.
                 if let Some(since) = self.joining_since.take()
                     && key.is_some()
                 {
@@ -591,8 +601,8 @@ impl Handler<ProxyEvent> for Peers {
 impl Handler<FromJoinListener> for Peers {
     type Result = ();
 
-    fn handle(&mut self, FromJoinListener(news): FromJoinListener, context: &mut Self::Context) {
-        match news {
+    fn handle(&mut self, FromJoinListener(event): FromJoinListener, context: &mut Self::Context) {
+        match event {
             JoinEvent::Arrived { id, name } => {
                 let target = Target {
                     name,
@@ -610,7 +620,7 @@ impl Handler<FromJoinListener> for Peers {
                     && !self.refused_hosts.contains(&host)
                 {
                     self.notice(format!(
-                        "refused a worker at {host}: it has another secret, or another --join-id"
+                        "rejected a worker at {host}: it has a different secret or --join-id"
                     ));
                     self.refused_hosts.push(host);
                 }
@@ -631,7 +641,8 @@ impl Handler<PeerChange> for Peers {
     type Result = ();
 
     fn handle(&mut self, change: PeerChange, context: &mut Self::Context) {
-        // A peer that is known by its address alone may show this key later.
+        // Stop accepting the key, since a peer that is only known by its address might present it
+        // later.
         if let PeerChange::Distrusted { key, .. } = &change {
             self.dialler.trusted.remove(*key);
         }
@@ -644,7 +655,7 @@ impl Handler<PeerChange> for Peers {
                     self.handle(Input::Usable(target), context);
                 }
             }
-            // No peer is dialled before the inputs are known.
+            // No peer is dialled before the scan finishes, so it is enough to update the list.
             PeerChange::Distrusted { key, .. } => {
                 self.options.peers.retain(|known| known.key != Some(key));
             }
@@ -655,7 +666,7 @@ impl Handler<PeerChange> for Peers {
                     .iter_mut()
                     .find(|known| known.key == target.key);
                 match known {
-                    // The peer keeps its first name.
+                    // The peer keeps its original name.
                     Some(known) => known.reach = target.reach,
                     None if self.options.others_join => self.options.peers.push(target),
                     None => return,
@@ -691,10 +702,10 @@ impl Handler<StopPeers> for Peers {
                 }
             }
             for proxy in &proxies {
-                // This fails only if the proxy has died; then its link is closed already.
+                // This only fails if the proxy has died, in which case its link is already closed.
                 let _ = proxy.send(StopProxy).await;
             }
-            if tokio::time::timeout(LAST_WORDS, open.drained())
+            if tokio::time::timeout(GOODBYE_TIMEOUT, open.drained())
                 .await
                 .is_err()
             {

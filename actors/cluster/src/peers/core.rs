@@ -3,65 +3,70 @@
 //! ```text
 //!  Reserve ───Wanted──────────┐
 //!                             ▼
-//!  Pausing ──PauseOver──▶ Dialled ──Joined──▶ Here ──Over──▶ Pausing, GivenUp or Dismissed
+//!  Pausing ──PauseOver──▶ Dialled ──Joined──▶ Active ──Over──▶ Pausing, GivenUp or Dismissed
 //!     ▲                      │
 //!     └────────Over──────────┴──▶ GivenUp ──Usable──▶ Dialled
 //! ```
 //!
-//! A peer that was given up is dialled again only if this machine's daemon reports that it can be used since then, or has
-//! moved. One that the scheduler dismissed is never dialled again. Peers stay in reserve until the work is worth them:
-//! each costs a transfer, a workspace and a job process.
+//! A peer in `GivenUp` is only dialled again if the local daemon reports that it has become usable
+//! or changed its address. A peer that the scheduler dismissed is never dialled again. Peers stay
+//! in reserve until there is enough work for them, because each one costs a transfer, a workspace
+//! and a job process.
 //!
-//! A worker that joins is added when it arrives. To dial it is to wait for it, so one that never comes back stays
-//! `Dialled`. A run that has nobody else gives up on all of these together, see [`Input::Tick`].
+//! A worker that connects to the runner is added when it arrives. "Dialling" such a worker means
+//! waiting for it, so one that never reconnects stays `Dialled`. A run with no other executors
+//! times out on all of them together; see [`Input::Tick`].
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::amount::bytes;
-use flotilla_messages::{Fingerprint, PeerPart};
+use flotilla_messages::{Fingerprint, PeerRole};
 use flotilla_scheduler::Candidates;
 
 use crate::launch::WorkerStart;
 use crate::proxy::{Blameless, ProxyEnd, Reach, Target, unused_name};
 
-/// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
-/// machine for its copy.
+/// The number of peers used regardless of the amount of work. Some may be down, busy or slow, and a
+/// speculative copy of a straggling test needs another machine.
 const MIN_PEERS: usize = 4;
-/// The first pause before a peer is dialled again; each further one is twice as long.
+/// The initial backoff before a peer is redialled. It doubles with each retry.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
-/// The longest pause.
+/// The maximum backoff.
 const MAX_PAUSE: Duration = Duration::from_secs(15);
-/// A peer that stayed this long starts again with the first pause.
+/// The backoff is reset once a peer has stayed connected for this long.
 const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
-/// For this long after a peer has left, it is most likely restarting, and the pauses do not grow.
+/// A peer that left less than this long ago is probably restarting, so its backoff does not grow.
 const RESTART_TIME: Duration = Duration::from_secs(60);
-/// If nothing else runs tests and no peer has ever joined, a peer is dialled this many more times: for about seven seconds.
+/// How many times a peer is redialled (over about seven seconds) when the run depends on peers and
+/// none has ever joined.
 const MAX_DIALS_ALONE: u32 = 4;
-/// If nothing else runs tests, a peer is given up once it has joined and left this often in a row without a result.
-/// That is more than it takes to find a test that kills it.
+/// When the run depends on peers, a peer is abandoned after joining and leaving this many times in
+/// a row without a result. That leaves enough attempts to identify a test that kills the peer.
 const MAX_FRUITLESS_JOINS: u32 = 16;
-/// A job that dies may have shown which test kills it. So this many in a row count as results, and make no pause longer.
+/// A job crash helps to identify the test that causes it, so up to this many in a row are treated
+/// as progress and do not increase the backoff.
 const MAX_JOB_CRASHES: u32 = 200;
-/// A peer is given up if inputs change under more of its transfers in a row than this.
+/// A peer is abandoned if inputs change during more than this many consecutive transfers.
 const MAX_RESCANS: u32 = 3;
 
-/// The most new dials for one input, so that the first peers run tests before the last have shaken hands.
+/// Maximum number of new dials per input, so that the first peers can run tests while later ones
+/// are still in their handshake.
 const MAX_DIALS_AT_ONCE: usize = 24;
 
 /// The inputs of the core.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The inputs are known: use these peers, the first ones first.
+    /// The inputs are scanned. Use these peers, in order of preference.
     Begin(Vec<Target>),
-    /// The remaining tests are worth this many peers besides those that have joined. Due regularly while
-    /// [`PeersCore::has_reserve`].
+    /// The remaining tests justify this many additional peers. Must be sent regularly while
+    /// [`PeersCore::has_reserve`] is true.
     Wanted(usize),
-    /// The daemon reports that this peer can be used since now, or that it has another address since now.
+    /// The daemon reports that this peer has become usable or changed its address.
     Usable(Target),
-    /// A worker has connected to the run, for the first time or again. Its name need not be unique.
+    /// A worker has connected or reconnected. Its name need not be unique.
     Arrived(Target),
-    /// Time has passed. Due regularly in a run that [listens](PeersCore::listening).
+    /// A timer tick. Must be sent regularly in a run that [listens](PeersCore::listening).
     Tick,
     /// No peer can be used, for this reason.
     Unusable(String),
@@ -71,23 +76,23 @@ pub enum Input {
         peer: usize,
         /// Bytes of packs that were sent to the peer.
         sent: u64,
-        /// Time since the beginning of the dial.
+        /// The time since dialling started.
         after: Duration,
     },
-    /// The link to a worker that joins is up. It may need minutes for its inputs.
+    /// The link to a `--listen` worker is up. Transferring its inputs may still take minutes.
     Connected(usize),
     /// This peer has sent its first result since it joined.
     Worked(usize),
-    /// A connected peer has news of itself, such as that it is shared.
+    /// A connected peer has a status update, for example that it is shared with other clients.
     Notice {
         /// The peer's number.
         peer: usize,
-        /// The news, which read well after the peer's name.
+        /// The message, which is displayed after the peer's name.
         text: String,
     },
-    /// This peer starts no more tests for now.
+    /// This peer has stopped starting tests for now.
     Draining(usize),
-    /// The peer works for other clients first.
+    /// The peer is busy with other clients.
     Waits {
         /// The peer's number.
         peer: usize,
@@ -98,12 +103,12 @@ pub enum Input {
     Over {
         /// The peer's number.
         peer: usize,
-        /// The key that the peer showed, if a link was up.
+        /// The key that the peer presented, if a link was established.
         key: Option<Fingerprint>,
         /// How the proxy ended.
         end: ProxyEnd,
     },
-    /// The pause of this peer is over.
+    /// This peer's backoff has elapsed.
     PauseOver(usize),
     /// A key is no longer trusted.
     Distrusted {
@@ -123,7 +128,7 @@ pub enum Effect {
     Dial {
         /// The peer's number.
         peer: usize,
-        /// Where the peer is, and the key that must answer, if it is known.
+        /// The peer's address and, if known, its expected key.
         target: Target,
     },
     /// Send [`Input::PauseOver`] after a pause.
@@ -135,7 +140,7 @@ pub enum Effect {
     },
     /// Scan the inputs again for this peer, and then send [`Input::PauseOver`].
     Rescan(usize),
-    /// End the peer's proxy if its peer has this key.
+    /// Stop the peer's proxy if the peer has this key.
     Distrust {
         /// The peer's number.
         peer: usize,
@@ -144,30 +149,31 @@ pub enum Effect {
         /// The reason, as text for users.
         reason: String,
     },
-    /// Tell a worker that connects by itself that it will not be dialled again.
+    /// Tell a worker that connects to the runner that it is no longer needed.
     Release {
         /// The worker.
         start: WorkerStart,
-        /// The reason, as text for the worker's user.
+        /// The reason, which the worker displays.
         reason: String,
     },
-    /// Report to the daemon that the peer with this key does not answer.
+    /// Report to the daemon that the peer with this key is not responding.
     Unresponsive {
         /// The peer's key.
         key: Fingerprint,
         /// What happened.
         reason: String,
     },
-    /// Record for the summary what became of a peer.
+    /// Record a change in a peer's participation, for the summary.
     Part {
         /// The peer's name.
         peer: String,
         /// The change.
-        part: PeerPart,
+        part: PeerRole,
     },
     /// Show a notice to the user.
     Notice(String),
-    /// Tell the scheduler how many peers are not given up. Only if the run depends on them.
+    /// Tell the scheduler how many peers might still run tests. Only emitted if the run depends on
+    /// peers.
     Candidates(Candidates),
     /// No peer is left, and the run depends on them. Sent once.
     NoneLeft {
@@ -180,25 +186,25 @@ pub enum Effect {
 enum PeerState {
     /// The run has not needed the peer yet.
     Reserve,
-    /// The proxy is dialling, or waits for its turn.
+    /// The proxy is connecting, or is queued on the peer.
     Dialled,
-    /// The peer joined at this time, and is still there.
-    Here(Instant),
+    /// The peer joined at this time and is still connected.
+    Active(Instant),
     /// The peer will be dialled again after a pause.
     Pausing,
-    /// The peer will not be dialled again unless the daemon has news of it.
+    /// The peer will not be dialled again unless the daemon reports a change.
     GivenUp,
-    /// The scheduler wants nothing more from the peer.
+    /// The scheduler has stopped using the peer.
     Dismissed,
 }
 
 impl PeerState {
-    fn is_here(self) -> bool {
-        matches!(self, Self::Here(_))
+    fn is_active(self) -> bool {
+        matches!(self, Self::Active(_))
     }
 
     fn has_proxy(self) -> bool {
-        matches!(self, Self::Dialled | Self::Here(_))
+        matches!(self, Self::Dialled | Self::Active(_))
     }
 }
 
@@ -206,32 +212,32 @@ impl PeerState {
 struct RunPeer {
     target: Target,
     state: PeerState,
-    /// True if the peer has another address than the one that was dialled last.
+    /// Whether the peer's address has changed since the last dial.
     moved: bool,
-    /// True if the peer has ever joined.
+    /// Whether the peer has ever joined.
     has_joined: bool,
     /// When and why the peer left after it had joined.
     left: Option<(Instant, String)>,
-    /// Why it was last given up, unless it has joined since.
+    /// Why the peer was last abandoned. Cleared when it joins.
     given_up_for: Option<String>,
     /// Number of dials since the peer last stayed for [`BACKOFF_RESET_AFTER`].
     dials: u32,
-    /// How often the peer has joined since its last result.
+    /// How many times the peer has joined since its last result.
     fruitless_joins: u32,
-    /// How many of its jobs have died since then.
+    /// How many of its jobs have crashed since its last result.
     job_crashes: u32,
-    /// How often an input has changed under its transfer since it last joined.
+    /// How many transfers were interrupted by a changed input since the peer last joined.
     rescans: u32,
 }
 
-/// What becomes of a peer whose proxy has ended.
+/// What to do with a peer whose proxy has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Redial {
     /// Dial it again after this pause.
     After(Duration),
     /// Scan the inputs again, and then dial it.
     Rescan,
-    /// Do not dial it again unless the daemon has news of it.
+    /// Do not dial it again unless the daemon reports a change.
     GiveUp,
 }
 
@@ -240,16 +246,16 @@ enum Redial {
 enum Need {
     /// This machine runs tests itself.
     None,
-    /// Only peers run tests, and one is connected.
+    /// The run depends on peers, and at least one is connected.
     Served,
-    /// Only peers run tests, and none has ever joined.
+    /// The run depends on peers, and none has ever joined.
     AwaitsFirst,
-    /// Only peers run tests, and all have left. The run waits this much longer.
+    /// The run depends on peers, and all have left. Contains the time until the run gives up.
     AwaitsReturn(Duration),
 }
 
 impl Need {
-    /// Whether no machine runs tests, and none is connected that will.
+    /// Whether the run is stalled: it depends on peers, and none is connected.
     fn is_urgent(self) -> bool {
         matches!(self, Self::AwaitsFirst | Self::AwaitsReturn(_))
     }
@@ -257,51 +263,55 @@ impl Need {
 
 impl RunPeer {
     /// Returns the effect that records this change for the summary.
-    fn part(&self, part: PeerPart) -> Effect {
+    fn part(&self, part: PeerRole) -> Effect {
         Effect::Part {
             peer: self.target.name.clone(),
             part,
         }
     }
 
-    /// Returns the effect that records why the peer runs no tests for now.
+    /// Returns the effect that records why the peer is idle.
     fn idle(&self, reason: String) -> Effect {
-        self.part(PeerPart::Idle { reason })
+        self.part(PeerRole::Idle { reason })
     }
 
-    /// Whether there is a sign that the peer is switched on. `answered`: a link to it was up just now.
+    /// Whether there is evidence that the peer is up. `answered` means that the last dial
+    /// established a link.
     fn seems_alive(&self, answered: bool) -> bool {
-        // A peer that has moved was dialled at the wrong address. One with a key that was dialled more than once has
-        // earned a second dial before.
+        // If the peer has moved, the last dial used a stale address. If it has a known key and was
+        // dialled more than once, it already qualified for a retry earlier.
         self.has_joined || answered || self.moved || (self.target.key.is_some() && self.dials > 1)
     }
 
-    /// Whether the user has named the peer by its address. No daemon reports when such a peer comes up.
-    fn is_named(&self) -> bool {
+    /// Whether the user specified the peer by address. The daemon does not report when such a peer
+    /// comes up, so the run has to keep dialling it.
+    fn is_specified_by_address(&self) -> bool {
         self.target.key.is_none() && matches!(self.target.reach, Reach::Port(_))
     }
 
-    /// Returns the effect that sends the peer away, if it is a worker that would come back by itself.
+    /// Returns the effect that turns the peer away, if it is a worker that would otherwise
+    /// reconnect.
     fn release(&self, reason: &str) -> Option<Effect> {
         match &self.target.reach {
             Reach::Worker(start) if start.connects() => Some(Effect::Release {
                 start: start.clone(),
-                reason: format!("the runner has no more use for this worker: {reason}"),
+                reason: format!("the runner no longer needs this worker: {reason}"),
             }),
             _ => None,
         }
     }
 
-    /// Whether the peer was given up, or is only dialled again because the user has named it.
-    fn seems_off(&self) -> bool {
-        self.state == PeerState::GivenUp || (self.state == PeerState::Pausing && self.is_named())
+    /// Whether the peer was abandoned, or is only being retried because the user specified it.
+    fn seems_down(&self) -> bool {
+        self.state == PeerState::GivenUp
+            || (self.state == PeerState::Pausing && self.is_specified_by_address())
     }
 
-    /// Takes back the blame for a visit that ended through no fault of the peer.
-    fn blameless(&mut self, blameless: Option<Blameless>) {
+    /// Rolls back the failure counters if the peer was not at fault for the disconnect.
+    fn forgive(&mut self, blameless: Option<Blameless>) {
         match blameless {
             Some(Blameless::Unneeded) => {
-                self.fruitless_joins = self.fruitless_joins.saturating_sub(1)
+                self.fruitless_joins = self.fruitless_joins.saturating_sub(1);
             }
             Some(Blameless::JobDied) if self.job_crashes < MAX_JOB_CRASHES => {
                 self.fruitless_joins = 0;
@@ -317,26 +327,27 @@ impl RunPeer {
 #[derive(Debug)]
 pub struct PeersCore {
     peers: Vec<RunPeer>,
-    /// True if only peers run tests.
-    alone: bool,
-    /// How long such a run waits for a peer to come back.
+    /// Whether the run depends on peers.
+    needs_peers: bool,
+    /// How long a run that depends on peers waits for one to reconnect.
     wait: Duration,
     /// When the last peer left, unless one has joined since.
     last_peer_left_at: Option<Instant>,
     /// Whether a worker may still join.
     awaits_workers: bool,
-    /// Since when a run that listens, and has no slots of its own, has had no peer at all.
+    /// When a listening run without local slots was left without any peer.
     awaiting_workers_since: Option<Instant>,
-    /// Connected peers that are busy or drain. The run waits for them, and so keeps dialling the others.
-    answering: BTreeSet<usize>,
-    /// Keys that have lost their trust, and have not been usable since.
+    /// Connected peers that are busy or draining. The run waits for them, so it keeps dialling the
+    /// others too.
+    connected_waiting: BTreeSet<usize>,
+    /// Keys that are no longer trusted and have not become usable again.
     distrusted: BTreeSet<Fingerprint>,
-    /// Why peers are not used, one reason per peer.
+    /// The reasons why peers are not used, for the final error message.
     reasons: Vec<String>,
-    /// The reasons of awaited workers that the user has seen.
+    /// Failure reasons of awaited workers that have already been reported.
     shown: BTreeSet<String>,
-    /// Whether the user was told that some peers are not needed.
-    reserve_told: bool,
+    /// Whether the notice about unneeded peers has been shown.
+    reserve_reported: bool,
     /// As last reported by [`Effect::Candidates`].
     candidates: Candidates,
     none_left: bool,
@@ -344,28 +355,28 @@ pub struct PeersCore {
 }
 
 impl PeersCore {
-    /// Creates the core. `alone` is true if some or all tests cannot run on this machine; the run then ends `wait` after
-    /// its last peer has left.
-    pub fn new(alone: bool, wait: Duration) -> Self {
+    /// Creates the core. `needs_peers` is true if some or all tests cannot run on this machine, in
+    /// which case the run ends `wait` after its last peer has left.
+    pub fn new(needs_peers: bool, wait: Duration) -> Self {
         Self {
             peers: Vec::new(),
-            alone,
+            needs_peers,
             wait,
             last_peer_left_at: None,
             awaits_workers: false,
             awaiting_workers_since: None,
-            answering: BTreeSet::new(),
+            connected_waiting: BTreeSet::new(),
             distrusted: BTreeSet::new(),
             reasons: Vec::new(),
             shown: BTreeSet::new(),
-            reserve_told: false,
+            reserve_reported: false,
             candidates: Candidates::default(),
             none_left: false,
             over: false,
         }
     }
 
-    /// Makes this the core of a run that listens for workers.
+    /// Configures the core for a run that listens for workers.
     #[must_use]
     pub fn listening(self) -> Self {
         Self {
@@ -374,7 +385,8 @@ impl PeersCore {
         }
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, which must be performed in that order.
+    /// Handles one input and appends the resulting effects to `effects`, which must be performed in
+    /// that order.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         if self.over {
             return;
@@ -388,7 +400,7 @@ impl PeersCore {
                 self.check_peers_remaining(effects);
             }
             Input::Wanted(peers) => self.wanted(peers, effects),
-            // Without any peer left, the run ends.
+            // Too late: the run is already ending for lack of peers.
             Input::Usable(_) | Input::Arrived(_) if self.none_left => {}
             Input::Arrived(target) => self.arrived(target, effects),
             Input::Tick => self.tick(now, effects),
@@ -398,7 +410,7 @@ impl PeersCore {
             }
             Input::Unusable(why) => {
                 self.awaits_workers = false;
-                if !self.alone {
+                if !self.needs_peers {
                     effects.push(Effect::Notice(format!(
                         "all tests run on this machine: {why}"
                     )));
@@ -408,7 +420,7 @@ impl PeersCore {
             }
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
             Input::Connected(peer) => {
-                self.answering.insert(peer);
+                self.connected_waiting.insert(peer);
             }
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
@@ -418,9 +430,9 @@ impl PeersCore {
             }
             Input::Notice { peer, text } => self.notice(peer, &text, effects),
             Input::Draining(peer) => self.draining(peer, effects),
-            // Tells the user why most tests run on this machine.
+            // Explain to the user why most tests are running locally.
             Input::Waits { peer, ahead } => {
-                self.answering.insert(peer);
+                self.connected_waiting.insert(peer);
                 if let Some(peer) = self.peers.get(peer) {
                     let busy = format!("busy with other clients: {ahead} ahead of this run");
                     effects.push(Effect::Notice(format!("{} is {busy}", peer.target.name)));
@@ -440,7 +452,8 @@ impl PeersCore {
             Input::Distrusted { key, reason } => self.distrusted(key, &reason, effects),
             Input::End => self.over = true,
         }
-        // The scheduler holds results for a peer that is joining, so it must learn at once when none is.
+        // The scheduler holds results back while a peer is joining, so notify it as soon as no peer
+        // is joining any more.
         if self.candidates.joining && !self.over && !self.none_left {
             self.check_peers_remaining(effects);
         }
@@ -471,18 +484,18 @@ impl PeersCore {
         (0..self.peers.len()).filter(move |&number| self.peers[number].state == state)
     }
 
-    /// Returns the number of peers that have joined, and not left since.
-    fn count_here(&self) -> usize {
+    /// Returns the number of peers that are currently in the run.
+    fn count_active(&self) -> usize {
         self.peers
             .iter()
-            .filter(|peer| peer.state.is_here())
+            .filter(|peer| peer.state.is_active())
             .count()
     }
 
     fn need(&self, now: Instant) -> Need {
-        if !self.alone {
+        if !self.needs_peers {
             Need::None
-        } else if self.count_here() > 0 || !self.answering.is_empty() {
+        } else if self.count_active() > 0 || !self.connected_waiting.is_empty() {
             Need::Served
         } else if let Some(then) = self.last_peer_left_at {
             Need::AwaitsReturn(
@@ -521,7 +534,7 @@ impl PeersCore {
             return;
         };
         let peer = &mut self.peers[number];
-        // Reports and summaries keep the peer's first name.
+        // Reports and summaries keep using the peer's original name.
         peer.moved = peer.target.reach != target.reach;
         peer.target.reach = target.reach;
         if matches!(peer.state, PeerState::Pausing | PeerState::GivenUp) {
@@ -538,7 +551,7 @@ impl PeersCore {
         {
             return;
         }
-        // The scheduler tells peers apart by their names.
+        // The scheduler identifies peers by name, so names must be unique.
         target.name = unused_name(&target.name, self.peers.iter().map(|peer| &peer.target));
         self.add(target);
         self.awaits_workers = true;
@@ -547,7 +560,7 @@ impl PeersCore {
         self.check_peers_remaining(effects);
     }
 
-    /// Stops waiting for workers if the run has had nobody for too long.
+    /// Stops waiting for workers if the run has had no executor for too long.
     fn tick(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.awaits_workers || !self.need(now).is_urgent() {
             self.awaiting_workers_since = None;
@@ -559,7 +572,7 @@ impl PeersCore {
             self.awaits_workers = false;
             let seconds = self.wait.as_secs();
             self.reasons.push(format!(
-                "there has been no worker for {seconds} s (--infra-wait)"
+                "no worker has connected for {seconds} s (--infra-wait)"
             ));
             self.check_peers_remaining(effects);
         }
@@ -568,26 +581,27 @@ impl PeersCore {
     fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
         self.dial_reserve(peers, effects);
         self.check_peers_remaining(effects);
-        if peers == 0 && self.has_reserve() && !self.reserve_told {
-            self.reserve_told = true;
+        if peers == 0 && self.has_reserve() && !self.reserve_reported {
+            self.reserve_reported = true;
             let left = self.in_state(PeerState::Reserve).count();
             let all = self.peers.len();
             effects.push(Effect::Notice(format!(
-                "leaving out {left} of {all} peers for now: there is too little work for them"
+                "not using {left} of {all} peers for now: there is too little work for them"
             )));
         }
     }
 
-    /// Dials peers of the reserve until `wanted` are about to join.
+    /// Dials reserve peers until `wanted` peers are about to join.
     fn dial_reserve(&mut self, wanted: usize, effects: &mut Vec<Effect>) {
-        // Pilots and gateways are dialled however little work there is, and count for nothing, since they may take
-        // hours to come. Nor is a peer about to join while it is busy or drains.
+        // Pilots and gateways are always dialled, but are not counted, since they may take hours to
+        // arrive. Busy or draining peers are not counted as about to join either.
         let is_awaited = |peer: &usize| self.peers[*peer].target.reach.is_awaited();
-        let is_coming = |peer: &usize| !self.answering.contains(peer) && !is_awaited(peer);
+        let is_coming = |peer: &usize| !self.connected_waiting.contains(peer) && !is_awaited(peer);
         let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
-        let fewest = match self.count_here() {
-            // A dial to a machine that is off takes seconds to fail, so two others follow each failure.
-            0 => MIN_PEERS + self.peers.iter().filter(|peer| peer.seems_off()).count(),
+        let fewest = match self.count_active() {
+            // Dialling a machine that is down takes seconds to fail, so replace each failed dial
+            // with two new ones.
+            0 => MIN_PEERS + self.peers.iter().filter(|peer| peer.seems_down()).count(),
             here => MIN_PEERS.saturating_sub(here),
         };
         let more = wanted
@@ -613,7 +627,7 @@ impl PeersCore {
             target: peer.target.clone(),
         });
         if first {
-            effects.push(peer.part(PeerPart::Asked));
+            effects.push(peer.part(PeerRole::Asked));
         }
     }
 
@@ -630,12 +644,12 @@ impl PeersCore {
             return;
         };
         let again = if peer.has_joined { " again" } else { "" };
-        peer.state = PeerState::Here(now);
+        peer.state = PeerState::Active(now);
         peer.has_joined = true;
         peer.given_up_for = None;
         peer.fruitless_joins += 1;
         peer.rescans = 0;
-        // Dials that failed while it was away do not make the next pause longer.
+        // Don't let the dials that failed while the peer was away increase its next backoff.
         peer.dials = peer.dials.min(peer.fruitless_joins);
         self.last_peer_left_at = None;
         self.awaits_workers |= peer.target.reach.joins();
@@ -648,7 +662,7 @@ impl PeersCore {
                 after.as_secs_f64()
             ),
         };
-        effects.push(peer.part(PeerPart::Joined { sent }));
+        effects.push(peer.part(PeerRole::Joined { sent }));
         effects.push(Effect::Notice(text));
     }
 
@@ -656,19 +670,19 @@ impl PeersCore {
         let Some(peer) = self.peers.get(number) else {
             return;
         };
-        self.answering.insert(number);
-        if !peer.state.is_here() {
+        self.connected_waiting.insert(number);
+        if !peer.state.is_active() {
             effects.push(peer.idle(format!("it {text}")));
         }
         effects.push(Effect::Notice(format!("{} {text}", peer.target.name)));
     }
 
     fn draining(&mut self, number: usize, effects: &mut Vec<Effect>) {
-        let text = "is draining: it starts no more tests for now";
+        let text = "is draining: it is not starting new tests";
         match self.peers.get(number) {
-            // The user was told when the peer left.
-            Some(peer) if peer.has_joined && !peer.state.is_here() => {
-                self.answering.insert(number);
+            // The user was already notified when the peer left.
+            Some(peer) if peer.has_joined && !peer.state.is_active() => {
+                self.connected_waiting.insert(number);
                 effects.push(peer.idle(format!("it {text}")));
             }
             _ => self.notice(number, text, effects),
@@ -683,18 +697,18 @@ impl PeersCore {
         end: ProxyEnd,
         effects: &mut Vec<Effect>,
     ) {
-        let here = self.count_here();
+        let here = self.count_active();
         let Some(peer) = self.peers.get_mut(number) else {
             return;
         };
-        self.answering.remove(&number);
-        // Another key at that address is another peer.
+        self.connected_waiting.remove(&number);
+        // Pin the key: a different key at the same address would be a different peer.
         peer.target.key = key.or(peer.target.key);
         if !peer.state.has_proxy() {
             return;
         }
-        peer.blameless(end.blameless);
-        if let PeerState::Here(since) = peer.state {
+        peer.forgive(end.blameless);
+        if let PeerState::Active(since) = peer.state {
             if now.saturating_duration_since(since) >= BACKOFF_RESET_AFTER {
                 peer.dials = 0;
             }
@@ -703,12 +717,13 @@ impl PeersCore {
             }
         }
         let Some(reason) = &end.reason else {
-            // The scheduler has told the user why. A run that stops dismisses all its peers, and waits for none.
+            // The scheduler has already reported the reason. A stopping run dismisses all of its
+            // peers and does not wait for any.
             log::debug!("{} is dismissed", peer.target.name);
             peer.state = PeerState::Dismissed;
-            effects.extend(peer.release("it gets no more tests"));
+            effects.extend(peer.release("it is excluded from the run"));
             self.reasons
-                .push(format!("{} gets no more tests", peer.target.name));
+                .push(format!("{} is excluded from the run", peer.target.name));
             self.check_peers_remaining(effects);
             return;
         };
@@ -725,7 +740,7 @@ impl PeersCore {
         }
     }
 
-    /// Carries out what [`redial`] decides, and tells the user.
+    /// Applies the decision of [`redial`], and notifies the user.
     fn redial_or_give_up(
         &mut self,
         now: Instant,
@@ -738,7 +753,7 @@ impl PeersCore {
         let need = self.need(now);
         let peer = &mut self.peers[number];
         let name = &peer.target.name;
-        // The proxy may have ended before it learnt that its peer has lost our trust.
+        // The proxy may have ended before it learnt that its peer is no longer trusted.
         let is_trusted = !peer
             .target
             .key
@@ -765,7 +780,7 @@ impl PeersCore {
             Redial::Rescan => {
                 peer.rescans += 1;
                 effects.push(Effect::Notice(format!(
-                    "{name} gets the inputs as they are now: {reason}"
+                    "{name} will use the updated inputs: {reason}"
                 )));
                 effects.push(Effect::Rescan(number));
             }
@@ -776,12 +791,12 @@ impl PeersCore {
                 );
                 if end.joined {
                     peer.left = Some((now, reason.clone()));
-                    effects.push(peer.part(PeerPart::Out { reason }));
+                    effects.push(peer.part(PeerRole::Out { reason }));
                 } else if !peer.seems_alive(answered) && peer.dials == 1 {
                     effects.push(Effect::Notice(format!(
                         "{name} is not used for now: {reason}"
                     )));
-                    effects.push(peer.part(PeerPart::Out { reason }));
+                    effects.push(peer.part(PeerRole::Out { reason }));
                 } else if !peer.has_joined && peer.seems_alive(answered) {
                     effects.push(peer.idle(reason));
                 }
@@ -794,7 +809,8 @@ impl PeersCore {
         }
     }
 
-    /// Gives a peer up, and tells the user whatever is new about that. `joined`: it has just left the run.
+    /// Abandons a peer and reports the reason, unless that was already done. `joined` means that
+    /// the peer has just left the run.
     fn give_up(
         &mut self,
         number: usize,
@@ -820,14 +836,15 @@ impl PeersCore {
             "is not used"
         };
         let line = format!("{} {used}: {reason}", peer.target.name);
-        // The pilots of one job fail alike.
-        let is_told = peer.target.reach.is_awaited() && !self.shown.insert(reason.clone());
-        effects.push(peer.part(PeerPart::Out { reason }));
-        if is_told {
+        // The pilots of a job tend to fail in the same way, so report each reason only once.
+        let is_reported = peer.target.reach.is_awaited() && !self.shown.insert(reason.clone());
+        effects.push(peer.part(PeerRole::Out { reason }));
+        if is_reported {
             return;
         }
-        // The scheduler has reported the loss of a peer that had joined, and a run that ends now reports all reasons.
-        let ends_run = self.alone && self.remaining() == 0;
+        // The scheduler already reports the loss of a joined peer, and a run that ends now lists
+        // all reasons anyway.
+        let ends_run = self.needs_peers && self.remaining() == 0;
         if !joined && !ends_run {
             effects.push(Effect::Notice(line.clone()));
         }
@@ -835,12 +852,12 @@ impl PeersCore {
     }
 
     fn distrusted(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
-        log::debug!("{key} has lost our trust: {reason}");
+        log::debug!("{key} is no longer trusted: {reason}");
         self.distrusted.insert(key);
         for (number, peer) in self.peers.iter_mut().enumerate() {
             match peer.state {
-                // The proxy knows which key it has seen, and compares it.
-                PeerState::Dialled | PeerState::Here(_) => {
+                // Only the proxy knows which key its peer presented, so let it compare.
+                PeerState::Dialled | PeerState::Active(_) => {
                     effects.push(Effect::Distrust {
                         peer: number,
                         key,
@@ -860,24 +877,25 @@ impl PeersCore {
     /// Whether a peer that is being dialled is likely to join soon, and for the first time.
     fn is_joining(&self, number: usize) -> bool {
         let peer = &self.peers[number];
-        let is_delayed = peer.target.reach.is_awaited() || self.answering.contains(&number);
+        let is_delayed = peer.target.reach.is_awaited() || self.connected_waiting.contains(&number);
         !peer.has_joined && peer.dials <= 1 && (peer.target.reach.joins() || !is_delayed)
     }
 
-    /// Returns the number of peers that run tests, or may yet.
+    /// Returns the number of peers that are running tests or might still do so.
     fn remaining(&self) -> usize {
         let is_out = |peer: &RunPeer| match peer.state {
             PeerState::GivenUp | PeerState::Dismissed => true,
-            PeerState::Here(_) => false,
+            PeerState::Active(_) => false,
             _ => peer.target.reach.joins() && !self.awaits_workers,
         };
         let known = self.peers.iter().filter(|peer| !is_out(peer)).count();
         known + usize::from(self.awaits_workers)
     }
 
-    /// Tells the scheduler of a run that depends on peers how many peers may yet run tests, or that none will.
+    /// If the run depends on peers, tells the scheduler how many might still run tests, or that
+    /// none is left.
     fn check_peers_remaining(&mut self, effects: &mut Vec<Effect>) {
-        if !self.alone {
+        if !self.needs_peers {
             return;
         }
         let peers = self.remaining();
@@ -906,20 +924,22 @@ impl PeersCore {
     }
 }
 
-/// Decides what becomes of a trusted peer whose proxy has ended. `answered`: a link to it was up.
+/// Decides what to do with a trusted peer whose proxy has ended. `answered` means that a link was
+/// established.
 fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Instant) -> Redial {
     if end.blameless == Some(Blameless::Outdated) && !end.joined && peer.rescans < MAX_RESCANS {
         return Redial::Rescan;
     }
-    // A peer that never answered is most likely switched off. But if the run has nobody else, it relies on the daemon,
-    // which has reported each peer with a key as usable. Otherwise one failed dial to each peer would end the run.
+    // A peer that never responded is probably down. But a run with no other executor relies on the
+    // daemon, which reported every peer with a known key as usable. Otherwise a single failed dial
+    // to each peer would end the run.
     let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
-    let may_come = is_vouched_for || peer.is_named() || peer.target.reach.joins();
+    let may_come = is_vouched_for || peer.is_specified_by_address() || peer.target.reach.joins();
     if !end.again || !(peer.seems_alive(answered) || may_come) {
         return Redial::GiveUp;
     }
-    // A run with local slots ends by itself, so it can dial for as long as it lasts. One without them ends only when
-    // its last peer is given up, so its patience needs limits.
+    // A run with local slots finishes regardless, so it can keep retrying. A run without them only
+    // ends when its last peer is abandoned, so its retries must be bounded.
     let has_waited_enough = match need {
         Need::None | Need::Served => false,
         Need::AwaitsFirst => peer.dials > MAX_DIALS_ALONE,
@@ -929,8 +949,8 @@ fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Insta
     if has_waited_enough || is_fruitless {
         return Redial::GiveUp;
     }
-    // Failed dials to a peer that left a moment ago do not make the pause longer: it should be back in the run as soon
-    // as it has restarted.
+    // Don't back off from a peer that has only just left: it should rejoin as soon as it has
+    // restarted.
     let has_just_left = peer
         .left
         .as_ref()
@@ -941,13 +961,13 @@ fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Insta
         backoff(peer.dials)
     };
     match need {
-        // The last dial comes when the run's patience ends, not long after that.
+        // Make the last attempt at the deadline rather than long after it.
         Need::AwaitsReturn(time_left) => Redial::After(pause.min(time_left).max(MIN_PAUSE)),
         _ => Redial::After(pause),
     }
 }
 
-/// Returns the pause after this many dials.
+/// Returns the backoff after this many dials.
 fn backoff(dials: u32) -> Duration {
     MIN_PAUSE
         .saturating_mul(1 << dials.saturating_sub(1).min(16))

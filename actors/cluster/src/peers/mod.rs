@@ -1,11 +1,13 @@
-//! The peers of one run: when they are worth asking, which are dialled, and what becomes of one that is lost.
+//! Manages the peers of a run: when to start using them, which to dial, and what to do when one is
+//! lost.
 //!
-//! [`PeersCore`] decides, without a clock or an actor. `Peers` is the actor around it: it scans the inputs, starts a
-//! [proxy](crate::proxy) for each dial, and keeps the timers.
+//! [`PeersCore`] is the pure state machine that makes these decisions. `Peers` is the actor that
+//! wraps it: it scans the inputs, starts a [proxy](crate::proxy) for each dial, and runs the
+//! timers.
 
 mod actor;
 mod core;
-mod worth;
+mod estimate;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,35 +33,39 @@ pub struct PeersOptions {
     pub identity: Arc<Identity>,
     /// The peers to use from the start.
     pub peers: Vec<Target>,
-    /// How those of them are started that are workers.
+    /// How to start the peers that are workers.
     pub launch: LaunchOptions,
-    /// The gateway, if it is one of them.
+    /// The gateway, if one of the peers is a gateway.
     pub gateway: Option<Arc<dyn Gateway>>,
-    /// Whether other peers join as soon as the daemon reports that they can be used.
+    /// Whether additional peers are used as soon as the daemon reports them as usable.
     pub others_join: bool,
     /// The keys that are accepted from a peer whose key is not known in advance.
     pub trusted: Vec<Fingerprint>,
-    /// Peers are brought in once the run has lasted this long without ending; `None`: once that is expected to pay off.
+    /// The delay between the start of the run and the first use of peers. With `None`, peers are
+    /// used as soon as they are expected to save time.
     pub after: Option<Duration>,
-    /// The platforms of the run's builds, each with the files that its tests need. There is at least one.
+    /// The platforms of the run's builds, each with the files that its tests need. There is at
+    /// least one.
     pub platforms: Vec<(Platform, Selection)>,
-    /// The file that keeps the digests of inputs between runs.
+    /// The file that caches input digests between runs.
     pub cache: PathBuf,
-    /// The directory that keeps the bases of differences between runs; `None`: all files travel whole.
+    /// The directory that stores the bases for delta transfers between runs. With `None`, files are
+    /// always sent in full.
     pub bases: Option<PathBuf>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
-    /// How long a peer may make no progress, on top of the time that its work may take.
+    /// How long a peer may go without progress, on top of the time allowed for its current work.
     pub timeout: Duration,
-    /// How often a test that is suspected of killing executors runs alone on a peer before it is given up.
+    /// How many times a test that is suspected of killing executors is run in isolation on a peer
+    /// before it is abandoned.
     pub infra_retries: u32,
-    /// How long a run without local slots waits for a peer to come back.
+    /// How long a run without local slots waits for a peer to reconnect.
     pub infra_wait: Duration,
     /// The timeouts of links.
     pub timing: Timing,
-    /// A session with this machine's own daemon, if it runs. The run reports the speed of peers and unresponsive peers to
-    /// it, and learns from it which peers lose trust, come back or move. Without it, all stays as it was when the run
-    /// began.
+    /// A session with the local daemon, if one is running. The run uses it to report peer speeds
+    /// and unresponsive peers, and to learn which peers lose trust, come back or change address.
+    /// Without it, the peer list is fixed at the start of the run.
     pub daemon: Option<DaemonSession>,
 }
 

@@ -1,4 +1,4 @@
-//! The actor of a proxy, around its core.
+//! The actor that wraps a proxy's core and performs its I/O.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,10 +17,10 @@ use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{ChangedInputs, Extent, Fingerprint, Place};
 use flotilla_net::link::{
-    Close, IsOverdue, Link, LinkEvent, LinkNews, SendMessage, WaitForCapacity,
+    Close, IsOverdue, Link, LinkEvent, LinkUpdate, SendMessage, WaitForCapacity,
 };
 use flotilla_net::trust::identity::Identity;
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
@@ -32,9 +32,9 @@ use tokio::sync::mpsc;
 use super::cases::{CaseMaker, MadeCase, MadeCases, Make, relocate, relocate_programs};
 use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 use super::dial::PortDialler;
-use super::exchange::{Exchange, Grant, Grants, Holder};
+use super::exchange::{BlobSource, Exchange, Holder, SourceAssignments};
 use super::gateway::{Gateway, GatewayEvent, GatewayJob};
-use super::packing::{KeptPacks, Packing, Parcel};
+use super::packing::{PackCache, Packing, Parcel};
 use super::platform::Platform;
 use super::stall::TICK;
 use super::target::{Reach, Target};
@@ -44,57 +44,59 @@ use crate::launch::{Launchers, WorkerStart};
 
 /// Time for the link to send its last messages after the proxy has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// While this many bytes wait to be sent, the next pack is not made.
+/// Packing pauses while this many bytes are queued for sending.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
-/// A peer waits this long for other peers to have a large blob. Then it gets the blob from this machine, unless ...
+/// How long a peer waits for another peer to provide a large blob before this machine sends it
+/// directly.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
-/// ... this machine has sent this many bytes in that time. A further copy would only share a line that is the bottleneck.
+/// [`EXCHANGE_TIMEOUT`] is extended if this machine sent at least this many bytes in that time. The
+/// uplink is then the bottleneck, and another copy would only compete for it.
 const MIN_PROGRESS: u64 = 1 << 20;
-/// The interval at which a peer that receives large blobs is checked for silence.
-const LISTEN_EVERY: Duration = Duration::from_millis(100);
+/// How often the heartbeat of a peer that is receiving large blobs is checked.
+const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The terms of the job, for all peers of a run.
-pub struct JobTerms {
+/// The job settings shared by all peers of a run.
+pub struct JobSettings {
     /// The identity of this client, and the settings of its links.
     pub dialler: PortDialler,
     /// The work packet. Inputs, engine, recipient, exporter and time are filled in for each peer.
     pub packet: WorkPacket,
-    /// What the run accepts from each peer.
+    /// The limits applied to each peer.
     pub limits: PeerLimits,
     /// Starts the peers that are workers.
     pub launchers: Rc<Launchers>,
     /// The run's gateway, if it has one.
     pub gateway: Option<Arc<dyn Gateway>>,
-    /// The actor that makes cases.
+    /// The actor that builds test cases.
     pub cases: Addr<CaseMaker>,
-    /// The queue of workers that wait for their inputs.
+    /// The queue of workers waiting for their inputs.
     pub turns: Turns,
     /// The recipient of the proxies' [`Join`] messages.
     pub joins: Recipient<Join>,
     /// The recipient of the proxies' executor events.
-    pub news: Recipient<ExecutorEvent>,
+    pub executor_events: Recipient<ExecutorEvent>,
     /// The recipient of the proxies' own events.
     pub owner: Recipient<ProxyEvent>,
 }
 
-/// The inputs for the machines of one platform, and what the proxies share that send them.
+/// The inputs for the machines of one platform, and the state shared by the proxies that send them.
 pub struct JobInputs {
-    /// What these machines get, and what not.
+    /// The builds that these machines can and cannot run.
     pub platform: Platform,
     /// The tree of inputs.
     pub tree: Arc<Tree>,
-    /// The earlier versions of its large files.
+    /// Previous versions of the tree's large files, used for delta transfers.
     bases: Arc<Bases>,
-    /// The files in which the tree differs from what the run began with.
+    /// The files that have changed since the run started.
     changed: SentChanges,
-    /// Where each peer gets large blobs from.
+    /// Decides where each peer fetches large blobs from.
     exchange: RefCell<Exchange>,
     /// All proxies that have requested large blobs.
-    askers: RefCell<BTreeMap<ExecutorId, Recipient<Granted>>>,
-    /// The bytes of packs that were handed to the links of all peers with daemons.
+    requesters: RefCell<BTreeMap<ExecutorId, Recipient<SourceAssigned>>>,
+    /// Total bytes of packs sent to peers with daemons.
     packed: Cell<u64>,
-    /// The packs that were made for workers.
-    kept: Arc<Mutex<KeptPacks>>,
+    /// Cached packs for workers.
+    kept: Arc<Mutex<PackCache>>,
 }
 
 impl JobInputs {
@@ -105,7 +107,7 @@ impl JobInputs {
             bases: Arc::new(bases),
             changed,
             exchange: RefCell::default(),
-            askers: RefCell::default(),
+            requesters: RefCell::default(),
             packed: Cell::default(),
             kept: Arc::default(),
         }
@@ -116,12 +118,12 @@ impl JobInputs {
         digests.iter().map(|digest| self.tree.size(digest)).sum()
     }
 
-    /// Changes the exchange, and passes the grants that follow to their proxies.
-    fn exchange(&self, change: impl FnOnce(&mut Exchange) -> Grants) {
-        let askers = self.askers.borrow();
-        for (executor, grant) in change(&mut self.exchange.borrow_mut()) {
-            if let Some(asker) = askers.get(&executor) {
-                asker.do_send(Granted(grant));
+    /// Updates the exchange, and forwards the resulting source assignments to their proxies.
+    fn exchange(&self, change: impl FnOnce(&mut Exchange) -> SourceAssignments) {
+        let requesters = self.requesters.borrow();
+        for (executor, source) in change(&mut self.exchange.borrow_mut()) {
+            if let Some(requester) = requesters.get(&executor) {
+                requester.do_send(SourceAssigned(source));
             }
         }
     }
@@ -129,14 +131,15 @@ impl JobInputs {
 
 /// One scan of the inputs of all platforms.
 pub struct Scan {
-    /// The inputs for a machine that no others fit. It refuses them if these do not fit either, and says why.
+    /// The first platform's inputs, which are also the fallback if no platform matches a machine.
+    /// The machine then rejects them with a reason.
     pub first: Rc<JobInputs>,
-    /// The inputs for further platforms.
+    /// The inputs for additional platforms.
     pub others: Vec<Rc<JobInputs>>,
 }
 
 impl Scan {
-    /// Creates the scan of these platforms; `None` if there are none.
+    /// Combines the inputs of all platforms. Returns `None` if there are none.
     pub fn new(all: Vec<JobInputs>) -> Option<Self> {
         let mut all = all.into_iter().map(Rc::new);
         Some(Self {
@@ -154,7 +157,7 @@ impl Scan {
     }
 }
 
-/// What a proxy reports to the actor that started it.
+/// An event that a proxy reports to the actor that started it.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub struct ProxyEvent {
@@ -163,34 +166,37 @@ pub struct ProxyEvent {
     pub kind: ProxyEventKind,
 }
 
-/// What has happened to a proxy. A `key` is the one that the peer showed, if a link was up.
+/// The kinds of proxy event. `key` is the key that the peer presented, if a link was established.
 #[derive(Debug)]
 pub enum ProxyEventKind {
-    /// Of the `total` bytes of files that the peer has requested, `sent` were handed to the link. Comes at most once a
-    /// second. If it came at all, it comes a last time with equal numbers when the peer has joined or is over.
+    /// Transfer progress: `sent` of the `total` requested bytes have been passed to the link.
+    /// Emitted at most once a second. If any progress was reported, a final event with equal
+    /// numbers follows when the peer joins or the proxy ends.
     Sending { sent: u64, total: u64 },
-    /// The peer has joined the run, this long after the dial began, and was sent this many bytes of packs.
+    /// The peer has joined the run. `after` is the time since dialling started, and `sent` is the
+    /// bytes of packs sent.
     Joined {
         key: Option<Fingerprint>,
         sent: u64,
         after: Duration,
     },
-    /// The peer differs from this machine in a way that may change results. The text is for display.
+    /// The peer differs from this machine in a way that may change results. The text is for
+    /// display.
     Caveat(String),
-    /// The peer starts no more tests for now.
+    /// The peer has stopped starting tests for now.
     Draining,
-    /// The peer has refused the run with these words, or else has run a test of it.
+    /// The peer rejected the run (`refusal` is the reason), or ran a test (`None`).
     Service {
         key: Fingerprint,
         refusal: Option<String>,
     },
-    /// News for the user, which read well after the peer's name.
+    /// A status message that is displayed after the peer's name.
     Notice(String),
-    /// The link to a worker that joins is up.
+    /// The link to a `--listen` worker is up.
     Connected,
     /// The peer has sent its first result since it joined.
     Worked,
-    /// The peer works for this many other clients first.
+    /// The peer is busy, with this many other clients ahead of us.
     Waits { ahead: u16 },
     /// The proxy has ended: the peer did not join the run, or has left it.
     Over {
@@ -199,48 +205,48 @@ pub enum ProxyEventKind {
     },
 }
 
-/// The source of blobs for a peer.
+/// The exchange has chosen a source for some of this peer's blobs.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Granted(Grant);
+struct SourceAssigned(BlobSource);
 
-/// A key is no longer trusted: end the proxy if its peer has this key.
+/// A key is no longer trusted. Stops the proxy if its peer has this key.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Distrust {
     /// The key.
     pub key: Fingerprint,
-    /// Why it is not trusted; reads well after the peer's name and a colon.
+    /// Why the key is not trusted. Displayed after the peer's name and a colon.
     pub reason: String,
 }
 
-/// The run is over: say Bye to the peer.
+/// The run is over. Sends `Bye` to the peer.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct StopProxy;
 
-/// The actor that speaks with one peer for the scheduler.
+/// The actor that talks to one peer on behalf of the scheduler.
 pub struct PeerProxy {
     executor: ExecutorId,
     target: Target,
-    job: Rc<JobTerms>,
+    job: Rc<JobSettings>,
     scan: Rc<Scan>,
     /// The inputs for the peer's platform, once that is known.
     inputs: Rc<JobInputs>,
     core: ProxyCore,
     link: Option<Addr<Link<WorkMessage>>>,
-    /// In place of a link, for a gateway.
+    /// The channel that replaces the link if the peer is a gateway.
     orders: Option<mpsc::UnboundedSender<WorkMessage>>,
     /// The task that starts a worker.
     launch: Option<SpawnHandle>,
     /// The key of the peer's daemon, and the exporter value of the connection.
     peer: Option<(Fingerprint, [u8; 32])>,
-    /// The number of job slots in its Hello.
+    /// The number of job slots that the peer announced in its `Hello`.
     slots: usize,
     transfer: Transfer,
     packing: Packing,
     turn: Turn,
-    /// The changed files that the results of leases will rest on.
+    /// The changed files that each lease's result will depend on.
     changed: BTreeMap<LeaseId, ChangedInputs>,
     begun: tokio::time::Instant,
     effects: Vec<Effect>,
@@ -251,7 +257,7 @@ impl PeerProxy {
     pub(crate) fn new(
         executor: ExecutorId,
         target: Target,
-        job: Rc<JobTerms>,
+        job: Rc<JobSettings>,
         scan: Rc<Scan>,
     ) -> Self {
         let trees = scan
@@ -285,10 +291,10 @@ impl PeerProxy {
         }
     }
 
-    /// Lets the core count time until the proxy is over.
+    /// Sends ticks to the core until the proxy ends.
     fn tick_later(context: &mut Context<Self>) {
         run_later(context, TICK, |this, context| {
-            // A worker that waits for its turn is not to blame for that.
+            // Time spent waiting for a transfer turn must not count towards the worker's timeout.
             if !matches!(this.turn, Turn::Waiting) {
                 this.input(Input::Tick, context);
             }
@@ -298,7 +304,7 @@ impl PeerProxy {
         });
     }
 
-    /// Returns the key that the peer showed, if a link was up.
+    /// Returns the key that the peer presented, if a link was established.
     fn key(&self) -> Option<Fingerprint> {
         self.peer.map(|(key, _)| key)
     }
@@ -311,7 +317,7 @@ impl PeerProxy {
     }
 
     fn tell_scheduler(&self, kind: ExecutorEventKind) {
-        self.job.news.do_send(ExecutorEvent {
+        self.job.executor_events.do_send(ExecutorEvent {
             executor: self.executor,
             kind,
         });
@@ -355,12 +361,13 @@ impl PeerProxy {
         };
         match self.packet(peer).sign(identity.signing_key()) {
             Ok(bytes) => self.send(WorkMessage::Packet(bytes.into())),
-            // Handled after the current effects.
-            Err(error) => context.notify(Troubled(error.to_string())),
+            // Report the error by message, so that it is handled after the current effects.
+            Err(error) => context.notify(LocalFailure(error.to_string())),
         }
     }
 
-    /// Sends a message to the peer. A link that has ended, or whose queue is too long, reports that itself.
+    /// Sends a message to the peer. Errors are ignored here, because a closed or overloaded link
+    /// reports that separately.
     fn send(&self, message: WorkMessage) {
         if let Some(link) = &self.link {
             link.do_send(SendMessage(message));
@@ -409,13 +416,13 @@ impl PeerProxy {
         });
     }
 
-    /// Ends the link, and all that was begun for the peer.
+    /// Closes the link, and cancels everything in flight for the peer.
     fn close(&mut self, end: ProxyEnd, context: &mut Context<Self>) {
         if let Some(link) = &self.link {
             let reason = end
                 .reason
                 .clone()
-                .map_or(Farewell::RunOver, Farewell::Other);
+                .map_or(CloseReason::RunOver, CloseReason::Other);
             link.do_send(Close { reason });
         }
         self.orders = None;
@@ -423,7 +430,7 @@ impl PeerProxy {
             context.cancel_future(launch);
         }
         self.transfer(transfer::Input::Stop, context);
-        self.inputs.askers.borrow_mut().remove(&self.executor);
+        self.inputs.requesters.borrow_mut().remove(&self.executor);
         self.inputs
             .exchange(|exchange| exchange.left(self.executor));
         self.report(ProxyEventKind::Over {
@@ -432,8 +439,8 @@ impl PeerProxy {
         });
     }
 
-    /// Queues blobs that the peer gets from this machine.
-    fn send_own(&mut self, digests: Vec<Digest>, context: &mut Context<Self>) {
+    /// Queues blobs to be sent directly from this machine.
+    fn send_directly(&mut self, digests: Vec<Digest>, context: &mut Context<Self>) {
         if digests.is_empty() {
             return;
         }
@@ -445,7 +452,7 @@ impl PeerProxy {
 /// An error on this machine.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Troubled(String);
+struct LocalFailure(String);
 
 impl CoreActor for PeerProxy {
     type Input = Input;
@@ -464,18 +471,19 @@ impl CoreActor for PeerProxy {
             Effect::SendPacket => self.send_packet(context),
             Effect::SendBlobs(digests) => {
                 self.transfer(transfer::Input::Asked, context);
-                // Workers cannot reach one another.
+                // Workers cannot reach one another, so only peers with daemons exchange large
+                // blobs.
                 let large = |digest: &Digest| {
                     self.peer.is_some() && self.inputs.tree.size(digest) >= LARGE_BLOB
                 };
                 let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
-                self.send_own(small, context);
+                self.send_directly(small, context);
                 self.transfer(transfer::Input::Large(large), context);
             }
             Effect::SendAll => {
                 self.transfer(transfer::Input::Asked, context);
                 for batch in self.inputs.tree.all_small() {
-                    self.send_own(batch, context);
+                    self.send_directly(batch, context);
                 }
             }
             Effect::Bases(bases) => self.packing.bases = bases,
@@ -488,7 +496,8 @@ impl CoreActor for PeerProxy {
                 });
             }
             Effect::Send(mut message) => {
-                // The case that is kept and reported has the paths of this machine; only the sent copy is relocated.
+                // The case that is kept for reporting uses local paths; only the copy that is sent
+                // is relocated.
                 if let (WorkMessage::Assign(leases), Engine::Native(native)) =
                     (&mut message, &self.inputs.platform.engine)
                 {
@@ -528,15 +537,15 @@ impl Actor for PeerProxy {
     }
 }
 
-impl Handler<LinkNews<WorkMessage>> for PeerProxy {
+impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) {
-        let input = match news.what {
+    fn handle(&mut self, update: LinkUpdate<WorkMessage>, context: &mut Self::Context) {
+        let input = match update.what {
             LinkEvent::Up(up) => {
                 self.peer =
                     matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
-                self.name_node(&up.hello.name);
+                self.report_pilot_node(&up.hello.name);
                 if self.target.reach.joins() {
                     self.report(ProxyEventKind::Connected);
                 }
@@ -552,16 +561,16 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
             }
             LinkEvent::Message(WorkMessage::Refused { mut reason }) if !self.core.is_over() => {
                 self.report_service(Some(reason.to_string()));
-                if let (Farewell::StoreUnusable(text), Reach::Worker(start)) =
+                if let (CloseReason::StoreUnusable(text), Reach::Worker(start)) =
                     (&mut reason, &self.target.reach)
                 {
                     *text = format!("{text}; {}", start.store_advice());
                 }
-                Input::Said(WorkMessage::Refused { reason })
+                Input::Received(WorkMessage::Refused { reason })
             }
-            LinkEvent::Message(message) => Input::Said(message),
+            LinkEvent::Message(message) => Input::Received(message),
             LinkEvent::Suspected | LinkEvent::Recovered => {
-                let suspected = matches!(news.what, LinkEvent::Suspected);
+                let suspected = matches!(update.what, LinkEvent::Suspected);
                 self.set_silent(suspected);
                 Input::Suspected(suspected)
             }
@@ -575,7 +584,7 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
     }
 }
 
-/// Returns the ways in which a peer differs that may change results.
+/// Returns the differences between a peer and this machine that may affect results.
 fn caveats(hello: &Hello) -> Vec<String> {
     let confinement = hello.confinement.and_then(Extent::caveat);
     let mut caveats = Vec::from_iter(confinement.map(str::to_owned));
@@ -617,7 +626,7 @@ impl Handler<MadeCases> for PeerProxy {
                 self.changed.insert(lease, changed);
             }
             if let Ok(case) = &case
-                && let Some(reason) = self.inputs.tree.unsent.bars(case)
+                && let Some(reason) = self.inputs.tree.unsent.reason_for_case(case)
             {
                 self.input(Input::Unsent(lease, reason.to_owned()), context);
             }
@@ -627,11 +636,11 @@ impl Handler<MadeCases> for PeerProxy {
     }
 }
 
-impl Handler<Troubled> for PeerProxy {
+impl Handler<LocalFailure> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, Troubled(reason): Troubled, context: &mut Self::Context) {
-        self.input(Input::Trouble(reason), context);
+    fn handle(&mut self, LocalFailure(reason): LocalFailure, context: &mut Self::Context) {
+        self.input(Input::LocalError(reason), context);
     }
 }
 
@@ -650,7 +659,7 @@ impl Handler<StopProxy> for PeerProxy {
 
     fn handle(&mut self, _: StopProxy, context: &mut Self::Context) {
         self.input(Input::Stop, context);
-        // The actor lives until the link has sent its last messages.
+        // Keep the actor alive until the link has sent its last messages.
         context.run_later(CLOSE_TIMEOUT, |_, context| context.stop());
     }
 }
@@ -669,8 +678,8 @@ impl PeerProxy {
         }
     }
 
-    /// Tells the user where Slurm has put a pilot.
-    fn name_node(&self, name: &str) {
+    /// Reports which node Slurm has placed a pilot on.
+    fn report_pilot_node(&self, name: &str) {
         if matches!(self.target.reach, Reach::Worker(WorkerStart::Pilot(_))) {
             let text = format!("runs on {}", untrusted_text(name, NAME));
             self.report(ProxyEventKind::Notice(text));
@@ -685,12 +694,12 @@ impl PeerProxy {
             .dial(self.executor.0.into(), address, self.target.key, owner)
         {
             Ok(link) => self.link = Some(link),
-            Err(error) => context.notify(Troubled(error.to_string())),
+            Err(error) => context.notify(LocalFailure(error.to_string())),
         }
     }
 
     fn start_worker(&mut self, start: WorkerStart, context: &mut Context<Self>) {
-        // The job of a pilot is not submitted again.
+        // A pilot's job is never resubmitted, so there is no point in retrying a pilot.
         let again = !matches!(start, WorkerStart::Pilot(_));
         let job = Rc::clone(&self.job);
         let executor = self.executor;
@@ -707,7 +716,7 @@ impl PeerProxy {
                 this.launch = None;
                 match opened {
                     Ok(stream) => {
-                        // The time in a queue is not that of a transfer.
+                        // Don't count queue time as transfer time.
                         this.begun = tokio::time::Instant::now();
                         let settings = Rc::clone(&this.job.dialler.settings);
                         let owner = context.address().recipient();
@@ -725,7 +734,7 @@ impl PeerProxy {
 
     fn start_gateway(&mut self, context: &mut Context<Self>) {
         let Some(gateway) = &self.job.gateway else {
-            context.notify(Troubled("there is no gateway".into()));
+            context.notify(LocalFailure("there is no gateway".into()));
             return;
         };
         let (to_gateway, orders) = mpsc::unbounded_channel();
@@ -739,14 +748,16 @@ impl PeerProxy {
             events,
         });
         self.orders = Some(to_gateway);
-        // The end of the run waits for it, as for a link.
+        // Make the run's shutdown wait for the gateway, as it does for a link.
         let proxy = context.address();
         let open = self.job.dialler.settings.open.enter();
         actix_rt::spawn(async move {
             while let Some(event) = incoming.recv().await {
                 proxy.do_send(FromGateway(event));
             }
-            proxy.do_send(Troubled("internal error: the gateway has stopped".into()));
+            proxy.do_send(LocalFailure(
+                "internal error: the gateway has stopped".into(),
+            ));
             drop(open);
         });
     }
@@ -762,7 +773,7 @@ impl Handler<FromGateway> for PeerProxy {
                 self.slots = slots;
                 self.input(Input::Up, context);
             }
-            GatewayEvent::Said(message) => self.input(Input::Said(message), context),
+            GatewayEvent::Received(message) => self.input(Input::Received(message), context),
             GatewayEvent::Lacks(bytes) => {
                 self.transfer(transfer::Input::Asked, context);
                 self.transfer(
@@ -775,7 +786,7 @@ impl Handler<FromGateway> for PeerProxy {
             }
             GatewayEvent::Sent { packed, unpacked } => {
                 self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
-                self.input(Input::Took(unpacked), context);
+                self.input(Input::Transferred(unpacked), context);
             }
             GatewayEvent::Notice(text) => self.report(ProxyEventKind::Notice(text)),
             GatewayEvent::Outdated(reason) => self.input(Input::Outdated(reason), context),
@@ -791,7 +802,7 @@ impl Handler<FromGateway> for PeerProxy {
 #[rtype(result = "()")]
 struct Packed(Parcel);
 
-/// Why blobs were not all sent.
+/// An error sending blobs.
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
     #[error(transparent)]
@@ -802,7 +813,7 @@ enum TransferError {
 
 // Blobs that this machine sends.
 impl PeerProxy {
-    /// Sends the requested blobs. A worker that needs many waits for its turn first.
+    /// Sends the requested blobs. A worker that needs a large transfer first waits for its turn.
     fn send_in_turn(&mut self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let is_large = self.transfer.outstanding() >= turns::MIN_BYTES;
         if self.packing.kept.is_none() || !is_large || matches!(self.turn, Turn::Taken(_)) {
@@ -825,18 +836,19 @@ impl PeerProxy {
         }));
     }
 
-    /// Sends the requested blobs, one pack after the other, as fast as the peer takes them.
+    /// Sends the requested blobs pack by pack, as fast as the peer accepts them.
     fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let Some(link) = self.link.clone() else {
             return;
         };
-        // Reading and compressing block, so they have a thread. The channel holds one pack, so that thread is never far ahead
-        // of the link, and can choose the effort for each pack by how busy the link is.
+        // Reading and compressing are blocking, so they run on a separate thread. The channel holds
+        // a single pack, which keeps that thread close behind the link and lets it adapt the
+        // compression level to the link's backlog.
         let (packed, mut packs) = mpsc::channel(1);
         let tree = Arc::clone(&self.inputs.tree);
         let bases = Arc::clone(&self.inputs.bases);
         let packing = self.packing.clone();
-        // The thread ends, at the latest, when the receiver of the packs is dropped.
+        // Dropping the receiver stops the thread.
         tokio::task::spawn_blocking(move || {
             if let Err(error) = packing.pack(&tree, &bases, asked, |pack| {
                 packed.blocking_send(Ok(pack)).is_ok()
@@ -851,9 +863,10 @@ impl PeerProxy {
                 let parcel = parcel?;
                 let queued = link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await?;
                 if let Parcel::Pack(pack) = &parcel {
-                    packing.found_queue(pack, queued);
+                    packing.adapt_to_backlog(pack, queued);
                 }
-                // The answer comes once the pack was handed to the link, so that packs do not pile up in the mailbox.
+                // Wait until the pack has been passed to the link, so that packs do not pile up in
+                // the mailbox.
                 proxy.send(Packed(parcel)).await?;
             }
             Ok(())
@@ -868,7 +881,7 @@ impl PeerProxy {
                     )) => {
                         this.input(Input::Outdated(error.to_string()), context);
                     }
-                    Err(error) => this.input(Input::Trouble(error.to_string()), context),
+                    Err(error) => this.input(Input::LocalError(error.to_string()), context),
                 }),
         );
     }
@@ -897,26 +910,31 @@ impl Handler<Packed> for PeerProxy {
             self.inputs.packed.update(|before| before + packed);
         }
         self.send(message);
-        self.input(Input::Took(unpacked), context);
+        self.input(Input::Transferred(unpacked), context);
     }
 }
 
 // Blobs that may come from other peers.
 impl PeerProxy {
-    /// Requests the sources of large blobs from the exchange.
+    /// Asks the exchange to choose sources for large blobs.
     fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
         let Some((key, job)) = self.peer else { return };
         let own = context.address().recipient();
-        let earlier = self.inputs.askers.borrow_mut().insert(self.executor, own);
+        let earlier = self
+            .inputs
+            .requesters
+            .borrow_mut()
+            .insert(self.executor, own);
         if earlier.is_none() {
-            run_later(context, LISTEN_EVERY, Self::listen);
+            run_later(context, HEARTBEAT_CHECK_INTERVAL, Self::check_heartbeat);
         }
         self.inputs
             .exchange(|exchange| exchange.asks(self.executor, Holder { key, job }, digests));
         self.wait_for_others(context);
     }
 
-    /// Lets the peer wait for the copies of other peers, as long as they make progress.
+    /// Lets the peer wait for other peers to receive the blobs, for as long as those transfers make
+    /// progress.
     fn wait_for_others(&self, context: &mut Context<Self>) {
         let before = self.inputs.packed.get();
         context.run_later(EXCHANGE_TIMEOUT, move |this, context| {
@@ -924,14 +942,18 @@ impl PeerProxy {
                 this.wait_for_others(context);
                 return;
             }
-            let overdue = this.inputs.exchange.borrow_mut().impatient(this.executor);
-            this.send_own(overdue, context);
+            let overdue = this
+                .inputs
+                .exchange
+                .borrow_mut()
+                .stop_waiting(this.executor);
+            this.send_directly(overdue, context);
         });
     }
 
-    /// Watches the peer's heartbeat while others may wait for it. A false alarm costs only one more transfer, so this
-    /// does not wait until the link suspects the peer.
-    fn listen(&mut self, context: &mut Context<Self>) {
+    /// Monitors the peer's heartbeat while other peers may be waiting for it. A false alarm only
+    /// costs an extra transfer, so this reacts before the link itself suspects the peer.
+    fn check_heartbeat(&mut self, context: &mut Context<Self>) {
         let Some(link) = &self.link else { return };
         context.spawn(
             link.send(IsOverdue)
@@ -939,7 +961,7 @@ impl PeerProxy {
                 .map(|overdue, this, context| {
                     if this.inputs.exchange.borrow().is_receiving(this.executor) {
                         this.set_silent(overdue.unwrap_or(true));
-                        run_later(context, LISTEN_EVERY, Self::listen);
+                        run_later(context, HEARTBEAT_CHECK_INTERVAL, Self::check_heartbeat);
                     }
                 }),
         );
@@ -951,14 +973,14 @@ impl PeerProxy {
     }
 }
 
-impl Handler<Granted> for PeerProxy {
+impl Handler<SourceAssigned> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, Granted(grant): Granted, context: &mut Self::Context) {
-        match grant {
+    fn handle(&mut self, SourceAssigned(source): SourceAssigned, context: &mut Self::Context) {
+        match source {
             _ if self.core.is_over() => {}
-            Grant::Own(digests) => self.send_own(digests, context),
-            Grant::Elsewhere(digests, Holder { key, job }) => {
+            BlobSource::Own(digests) => self.send_directly(digests, context),
+            BlobSource::Elsewhere(digests, Holder { key, job }) => {
                 let Some(fetcher) = self.key() else { return };
                 log::debug!(
                     "{} fetches {} blobs from {key}",

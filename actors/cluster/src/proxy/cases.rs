@@ -1,4 +1,4 @@
-//! Test cases for peers: how they are made, and the form in which they are sent.
+//! Builds test cases for peers, and converts them to the form in which they are sent.
 
 use std::io;
 use std::path::Path;
@@ -16,27 +16,27 @@ use flotilla_scheduler::changes::{InputWatch, SentChanges};
 
 use super::core::Made;
 
-/// Maximum number of cases sent together, so that the first ones do not wait for the last.
+/// Maximum number of cases per batch, so that the first cases are not held up by the last.
 const MAX_BATCH_CASES: usize = 32;
-/// Maximum size of cases sent together, in bytes.
+/// Maximum size of a batch of cases, in bytes.
 const MAX_BATCH_BYTES: usize = 512 << 10;
 
-/// Makes the cases of leases, for all proxies of a run, on one thread. That reads files, which no actor on an arbiter
-/// may wait for.
+/// Builds the test cases for all proxies of a run. This reads files, which would block an arbiter,
+/// so it runs on a dedicated thread.
 pub struct CaseMaker {
     cases: Arc<dyn Cases>,
     watch: Arc<InputWatch>,
 }
 
-/// A request to make the cases of these leases, in this order.
+/// A request to build the cases for these leases, in order.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Make {
-    /// The leases whose cases are wanted.
+    /// The leases to build cases for.
     pub leases: Vec<Lease>,
-    /// What the peer has been told about changed files.
+    /// The files that had already changed in the scan that the peer received.
     pub sent: SentChanges,
-    /// Where the cases go.
+    /// The recipient of the cases.
     pub to: Recipient<MadeCases>,
 }
 
@@ -49,9 +49,9 @@ pub struct MadeCases(pub Vec<MadeCase>);
 pub struct MadeCase {
     /// The lease for which the case was requested.
     pub lease: LeaseId,
-    /// The test's case, or the failure that stands for it if the case cannot be made.
+    /// The test case, or the failure to report if it cannot be built.
     pub case: Made,
-    /// The files of the test that have changed since the scan, on which its result will rest.
+    /// The changed files that the test's result will depend on.
     pub changed: ChangedInputs,
 }
 
@@ -99,7 +99,8 @@ impl Handler<Make> for CaseMaker {
     }
 }
 
-/// Converts a case to the form that is sent: the path of an engine outside the root becomes its place in the tree.
+/// Converts a case to its wire form: the path of an engine outside the root is replaced by its path
+/// in the input tree.
 pub(super) fn relocate(case: &mut TestCase, elsewhere: &[Elsewhere]) {
     let before = case
         .preparing_commands_mut()
@@ -108,7 +109,7 @@ pub(super) fn relocate(case: &mut TestCase, elsewhere: &[Elsewhere]) {
     relocate_programs([&mut case.program].into_iter(), elsewhere);
 }
 
-/// Replaces the paths of programs outside the root by their places in the tree.
+/// Replaces the paths of programs outside the root with their paths in the input tree.
 pub(super) fn relocate_programs<'a>(
     programs: impl Iterator<Item = &'a mut Program>,
     elsewhere: &[Elsewhere],
@@ -127,12 +128,12 @@ pub(super) fn relocate_programs<'a>(
     }
 }
 
-/// Returns the approximate size of a case on the wire, in bytes: its texts and what encodes them.
+/// Returns the approximate wire size of a case in bytes: its strings plus encoding overhead.
 pub(super) fn wire_size(case: &TestCase) -> usize {
-    /// The names of a case's fields, and all fields of fixed size.
+    /// The size of the field names and of all fixed-size fields.
     const FIXED: usize = 500;
-    /// The overhead of one text.
-    const AROUND: usize = 24;
+    /// The encoding overhead per string.
+    const PER_STRING: usize = 24;
     let arg = |arg: &Arg| match arg {
         Arg::Text(text) | Arg::Path(text) => text.len(),
         Arg::Embedded {
@@ -157,7 +158,7 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
             .map(arg)
             .chain(env)
             .chain(setup.unset_env.iter().map(String::len));
-        FIXED + program(&setup.program) + texts.map(|text| text + AROUND).sum::<usize>()
+        FIXED + program(&setup.program) + texts.map(|text| text + PER_STRING).sum::<usize>()
     };
     let service_file = case
         .service
@@ -183,8 +184,8 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         .chain(&case.unset_env)
         .map(String::len);
     let rule_size = |rule: &SubtestRule| {
-        let pieces = rule.pieces.iter().map(|piece| piece.len() + AROUND);
-        pieces.sum::<usize>() + AROUND * (rule.statuses.len() + 2)
+        let pieces = rule.pieces.iter().map(|piece| piece.len() + PER_STRING);
+        pieces.sum::<usize>() + PER_STRING * (rule.statuses.len() + 2)
     };
     let mut patterns = Vec::new();
     if let Judge::Checks(checks) = &case.judge {
@@ -230,11 +231,11 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
             .chain(patterns)
             .chain(recipe)
             .chain(env)
-            .map(|text| text + AROUND)
+            .map(|text| text + PER_STRING)
             .sum::<usize>()
 }
 
-/// Returns the patterns and the expected texts of a custom suite's test.
+/// Returns the patterns and expected outputs of a test in a custom suite.
 fn texts_of(checks: &Checks) -> impl Iterator<Item = &String> {
     let patterns = [
         &checks.stdout.required,

@@ -1,4 +1,5 @@
-//! The conversation with a peer, decided without a clock, a socket or an actor.
+//! The client side of the Work protocol, as a pure state machine without a clock, a socket or an
+//! actor.
 //!
 //! ```text
 //!  Dialling ──Up──▶ Queued ──Queue { 0 }──▶ Preparing ──Ready──▶ Serving
@@ -6,7 +7,8 @@
 //!      └───────────────┴────────────────────────┴──────────────────┴──▶ Over: nothing after it
 //! ```
 //!
-//! The peer is trusted to run tests, but not to follow the protocol: whatever it sends, each lease is answered once.
+//! The peer is trusted to run tests, but not to follow the protocol: whatever it sends, each lease
+//! is completed exactly once.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -19,40 +21,42 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
+    JudgedRun, LeaseUpdate, MAX_LEASES, RemoteEnding, RemoteLease, Share, WorkMessage,
 };
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Outcome, TestCase};
 use flotilla_net::link::End;
 
 use super::cases::wire_size;
 use super::stall::{Awaited, StallWatch};
 
-/// Maximum number of answers from a peer about leases that it does not have. Some are honest: a withdrawal may cross a
-/// result.
+/// Maximum number of messages about leases that the peer does not hold. A few are legitimate,
+/// because a withdrawal can race with a result.
 const MAX_STRAY: usize = 1000;
-/// Maximum number of leases that a peer gets at a time, even if it requests more.
+/// Maximum number of outstanding leases per peer, even if it requests more.
 const MAX_CREDIT: u32 = 16_384;
-/// Maximum size of the cases in one message in bytes, unless a single case is larger. It is small compared with what a
-/// frame may hold.
+/// Maximum size in bytes of the cases in one message, unless a single case is larger. This is well
+/// below the frame size limit.
 const ASSIGN_BYTES: usize = 512 << 10;
-/// A case larger than this, in bytes, is not sent: it might not fit in a frame. No system starts a command of that
-/// length.
+/// Cases larger than this many bytes are not sent, because they might not fit in a frame. No OS
+/// could spawn a command that long anyway.
 const MAX_CASE: usize = 3 << 20;
 
-/// A peer that has offered credit for this many ticks, and has never got a lease, was not needed.
+/// A peer that has offered credit for this many ticks without receiving a lease is considered
+/// unneeded.
 const UNNEEDED_TICKS: u32 = 5;
 
-/// The number of ticks from one notice about a share to the next: clients come and go all the time.
+/// Minimum number of ticks between notices about our share of a peer, which changes whenever a
+/// client connects or leaves.
 const QUIET_TICKS: u32 = 10;
 
-/// What a run accepts from a peer.
+/// The limits applied to a peer.
 #[derive(Clone, Copy, Debug)]
 pub struct PeerLimits {
-    /// Number of bytes that are kept of each stream of a test.
+    /// How many bytes of each output stream of a test are kept.
     pub output_cap: usize,
-    /// How long it may make no progress, on top of the time that its work may take.
+    /// How long the peer may go without progress, in addition to the timeouts of its work.
     pub timeout: Duration,
     /// The time that a failed test may spend in a debugger before its result is sent.
     pub debugger_time: Duration,
@@ -64,43 +68,43 @@ pub enum Input {
     /// The link is up: both sides have sent Hello.
     Up,
     /// The peer sent a message.
-    Said(WorkMessage),
-    /// True: the peer has been silent for some seconds. False: it is no longer silent.
+    Received(WorkMessage),
+    /// Whether the peer has been silent for several seconds. `false` means that it has recovered.
     Suspected(bool),
-    /// The link has ended, or was never made.
+    /// The link was closed, or could not be established.
     Ended(End),
     /// A worker cannot be started, or the service behind a gateway cannot be used.
     Unreachable {
-        /// Why not.
+        /// The error message.
         reason: String,
         /// Whether it is worth trying again.
         again: bool,
     },
     /// The peer is no longer trusted here, for this reason.
     Distrusted(String),
-    /// Something has failed on this machine, for this reason.
-    Trouble(String),
-    /// A file that the peer lacks no longer has its scanned content; the reason names it.
+    /// A local error occurred.
+    LocalError(String),
+    /// A file that the peer needs has changed since the scan. The message identifies the file.
     Outdated(String),
     /// A second has passed.
     Tick,
-    /// The link has taken this many bytes of inputs.
-    Took(u64),
-    /// The peer was told to get this many bytes of inputs from another one.
+    /// This many bytes of inputs were passed to the link.
+    Transferred(u64),
+    /// The peer was told to fetch this many bytes of inputs from another peer.
     Fetches(u64),
     /// The scheduler leases tests to the peer.
     Assign(Vec<Lease>),
-    /// The cases of some leases are made, in the order of the leases.
+    /// The cases for some leases have been built, in lease order.
     Made(Vec<(LeaseId, Made)>),
-    /// The case of this lease must not be sent, for this reason. Comes before [`Input::Made`].
+    /// The case for this lease must not be sent, for this reason. Precedes [`Input::Made`].
     Unsent(LeaseId, String),
     /// The scheduler withdraws these leases.
     Withdraw(Vec<LeaseId>),
-    /// The scheduler gives this peer up, or the run is over.
+    /// The scheduler has dismissed this peer, or the run is over.
     Stop,
 }
 
-/// A test case, or the reason that it cannot be made, which becomes the test's verdict.
+/// A test case, or the error from building it, which becomes the test's verdict.
 pub type Made = Result<Box<TestCase>, Box<Failed>>;
 
 /// The effects that the actor performs.
@@ -112,31 +116,31 @@ pub enum Effect {
     SendBlobs(Vec<Digest>),
     /// Answer [`WorkMessage::WantAll`].
     SendAll,
-    /// The peer has these bases for differences.
+    /// The peer has these bases for delta transfers.
     Bases(Vec<Digest>),
-    /// Make the cases of these leases.
+    /// Build the cases for these leases.
     Make(Vec<Lease>),
     /// Send this to the peer.
     Send(WorkMessage),
     /// Offer the peer to the scheduler as an executor.
     Join {
-        /// Number of leases that it takes at a time.
+        /// Maximum number of outstanding leases.
         credit: usize,
     },
-    /// The peer serves other clients first.
+    /// The peer is busy with other clients.
     Waits {
         /// Number of clients ahead of this run.
         ahead: u16,
     },
-    /// Tell the user this; it reads well after the peer's name.
+    /// Show this message to the user, after the peer's name.
     Notice(String),
-    /// The peer starts no more tests for now.
+    /// The peer has stopped starting tests for now.
     Draining,
     /// The peer has sent its first result.
     Worked,
     /// Report to the scheduler. Only after [`Effect::Join`].
     News(ExecutorEventKind),
-    /// The proxy is over; no effect follows.
+    /// The proxy has ended. This is the last effect.
     Over(ProxyEnd),
 }
 
@@ -147,16 +151,16 @@ pub struct ProxyEnd {
     pub reason: Option<String>,
     /// Whether the peer had joined the run.
     pub joined: bool,
-    /// Whether the peer may return: its link was cut, or it is restarting.
+    /// Whether a retry may succeed, because the connection dropped or the peer is restarting.
     pub again: bool,
-    /// Why this end must not be held against the peer, if it must not.
+    /// Set if the peer is not at fault.
     pub blameless: Option<Blameless>,
 }
 
-/// Why a peer is not to blame that its proxy has ended without a result.
+/// Why a peer is not at fault when its proxy ends without a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blameless {
-    /// The job has died, perhaps through one of its tests.
+    /// The job crashed, possibly because of one of its tests.
     JobDied,
     /// The run had no test for the peer.
     Unneeded,
@@ -170,19 +174,19 @@ enum ProxyState {
     Queued,
     Preparing,
     Serving,
-    /// The scheduler ended the proxy: leases still assigned are answered as withdrawn.
+    /// The scheduler stopped the proxy. Outstanding leases are completed as withdrawn.
     Stopped,
-    /// The peer or the link ended the proxy: the scheduler has the `Lost` event.
+    /// The peer or the link failed. The scheduler has been sent the `Lost` event.
     Over,
 }
 
-/// A lease without an answer.
+/// The state of an outstanding lease.
 #[derive(Debug)]
-enum Out {
-    /// The case is being made.
+enum LeaseState {
+    /// The case is being built.
     Making,
-    /// The peer has the case.
-    There {
+    /// The case has been sent to the peer.
+    Sent {
         case: Box<TestCase>,
         withdrawn: bool,
     },
@@ -192,39 +196,40 @@ enum Out {
 #[derive(Debug)]
 pub struct ProxyCore {
     state: ProxyState,
-    /// True once it was reported that the peer serves other clients first.
+    /// Whether it has been reported that the peer is busy with other clients.
     waits: bool,
-    /// True once it was reported that the peer drains.
+    /// Whether it has been reported that the peer is draining.
     drains: bool,
-    /// True if the peer has left in order, after its last test.
+    /// Whether the peer left gracefully after its last test.
     has_drained: bool,
     share: KnownShare,
     keep_output: bool,
     /// The number of the peer's Work port.
     port: u16,
-    leases: BTreeMap<LeaseId, Out>,
+    leases: BTreeMap<LeaseId, LeaseState>,
     /// Number of blobs that the peer may still request.
     blobs_left: usize,
-    /// Whether it has requested any.
+    /// Whether the peer has requested any blobs.
     has_asked: bool,
     stray: usize,
     output_cap: usize,
     stall: StallWatch,
-    /// Whether the peer takes any tests at present.
+    /// Whether the peer currently accepts tests.
     has_credit: bool,
     /// Whether the peer has sent a result.
     worked: bool,
     /// Whether a file that the peer lacks has changed since the scan.
     is_outdated: bool,
-    /// For how many ticks it has offered credit; `None` once it has got a lease.
+    /// How many ticks the peer has offered credit for. `None` once it has received a lease.
     unused_ticks: Option<u32>,
 }
 
 impl ProxyCore {
-    /// Creates a core for a tree of this many blobs and the peer at this port. If `keep_output` is true, the peer sends the
-    /// output of tests that end as expected.
+    /// Creates a core for a tree with `blobs` blobs and a peer at `port`. If `keep_output` is true,
+    /// the peer also sends the output of tests with expected results.
     pub fn new(blobs: usize, keep_output: bool, port: u16, limits: PeerLimits) -> Self {
-        // A blob that was lost on the peer may be requested again.
+        // Allow two requests per blob, since a blob that was lost on the peer may be requested
+        // again.
         let blobs_left = blobs.saturating_mul(2);
         Self {
             state: ProxyState::Dialling,
@@ -247,16 +252,17 @@ impl ProxyCore {
         }
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, which must be performed in that order.
+    /// Handles one input and appends the resulting effects to `effects`, which must be performed in
+    /// that order.
     pub fn handle(&mut self, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Assign(leases) => self.assign(leases, effects),
             _ if self.is_over() => {}
             Input::Up if self.state == ProxyState::Dialling => self.state = ProxyState::Queued,
             Input::Up => {}
-            Input::Said(message) => self.on_message(message, effects),
+            Input::Received(message) => self.on_message(message, effects),
             Input::Ended(end) => {
-                self.has_drained = end == End::ByeByPeer(Farewell::Drained);
+                self.has_drained = end == End::ByeByPeer(CloseReason::Drained);
                 let hint = if end == End::PortClosed {
                     format!(
                         "; is peerd running there, with Work on TCP port {}?",
@@ -271,7 +277,7 @@ impl ProxyCore {
                 self.end(death, format!("{end}{hint}"), may_come_back(&end), effects);
             }
             Input::Unreachable { reason, again } => self.end(None, reason, again, effects),
-            Input::Trouble(reason) => self.give_up(reason, effects),
+            Input::LocalError(reason) => self.give_up(reason, effects),
             Input::Outdated(reason) => {
                 self.is_outdated = true;
                 self.give_up(reason, effects);
@@ -289,8 +295,8 @@ impl ProxyCore {
             }
             Input::Suspected(_) => {}
             Input::Tick => self.tick(effects),
-            Input::Took(bytes) => self.stall.took(bytes),
-            Input::Fetches(bytes) => self.stall.fetches(bytes),
+            Input::Transferred(bytes) => self.stall.credit_transfer(bytes),
+            Input::Fetches(bytes) => self.stall.allow_for_fetch(bytes),
             Input::Made(made) => self.made(made, effects),
             Input::Unsent(lease, reason) => {
                 if self.leases.remove(&lease).is_some() {
@@ -303,12 +309,12 @@ impl ProxyCore {
         }
     }
 
-    /// Returns true if the proxy has ended.
+    /// Whether the proxy has ended.
     pub fn is_over(&self) -> bool {
         matches!(self.state, ProxyState::Stopped | ProxyState::Over)
     }
 
-    /// Gives the peer up if it has kept the run waiting for too long.
+    /// Abandons the peer if it has stalled for too long.
     fn tick(&mut self, effects: &mut Vec<Effect>) {
         self.share.tick(effects);
         if self.has_credit
@@ -318,8 +324,8 @@ impl ProxyCore {
         }
         let mut has_tests = false;
         for out in self.leases.values() {
-            if let Out::There { case, .. } = out {
-                self.stall.has(case);
+            if let LeaseState::Sent { case, .. } = out {
+                self.stall.allow_for_test(case);
                 has_tests = true;
             }
         }
@@ -330,7 +336,7 @@ impl ProxyCore {
             ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
             ProxyState::Serving if has_tests => Awaited::Result,
             ProxyState::Serving if !self.has_credit => Awaited::Ready,
-            // An idle peer owes nothing, and the link has its own limits for dialling.
+            // Nothing is expected from an idle peer, and the link enforces its own dial timeout.
             ProxyState::Serving | ProxyState::Dialling | ProxyState::Stopped | ProxyState::Over => {
                 return;
             }
@@ -355,7 +361,8 @@ impl ProxyCore {
                 self.waits = true;
                 effects.push(Effect::Waits { ahead });
             }
-            // The number changes as other clients come and go.
+            // The queue position changes as other clients connect and leave, so only the first one
+            // is reported.
             (WorkMessage::Queue { .. }, _) => {}
             (WorkMessage::Share(share), ProxyState::Serving) => self.share.set(share, effects),
             (WorkMessage::Draining, _) => {
@@ -395,9 +402,9 @@ impl ProxyCore {
                     credit: bounded(credit),
                 }));
             }
-            (WorkMessage::News(news), ProxyState::Serving) => {
-                for news in news {
-                    self.news(news, effects);
+            (WorkMessage::News(updates), ProxyState::Serving) => {
+                for update in updates {
+                    self.on_lease_update(update, effects);
                     if self.is_over() {
                         return;
                     }
@@ -421,11 +428,12 @@ impl ProxyCore {
         }
     }
 
-    fn news(&mut self, news: RemoteNews, effects: &mut Vec<Effect>) {
-        match news {
-            RemoteNews::Started { lease, .. } => match self.leases.get(&LeaseId(lease)) {
-                // The name comes from the own case: a peer must not put text on the screen.
-                Some(Out::There { case, .. }) => {
+    fn on_lease_update(&mut self, update: LeaseUpdate, effects: &mut Vec<Effect>) {
+        match update {
+            LeaseUpdate::Started { lease, .. } => match self.leases.get(&LeaseId(lease)) {
+                // Take the name from our copy of the case, so that a peer cannot inject text into
+                // the display.
+                Some(LeaseState::Sent { case, .. }) => {
                     let name = case.name.clone();
                     let timeout = case.timeout;
                     let lease = LeaseId(lease);
@@ -435,9 +443,9 @@ impl ProxyCore {
                         timeout,
                     }));
                 }
-                _ => self.strayed(effects),
+                _ => self.count_stray_update(effects),
             },
-            RemoteNews::Finished {
+            LeaseUpdate::Finished {
                 lease,
                 ending,
                 queued,
@@ -455,23 +463,23 @@ impl ProxyCore {
         effects: &mut Vec<Effect>,
     ) {
         let (case, was_withdrawn) = match self.leases.remove(&lease) {
-            Some(Out::There { case, withdrawn }) => (case, withdrawn),
-            // The peer was never given this lease, or has answered it already. If it has guessed the number of one whose
-            // case is being made, that lease must stay open.
+            Some(LeaseState::Sent { case, withdrawn }) => (case, withdrawn),
+            // The peer never received this lease, or has already completed it. If it guessed the id
+            // of a lease whose case is still being built, that lease must stay open.
             other => {
                 if let Some(making) = other {
                     self.leases.insert(lease, making);
                 }
-                self.strayed(effects);
+                self.count_stray_update(effects);
                 return;
             }
         };
         effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
-        // A peer without credit does not get the test again, so it may return it.
+        // A peer without credit will not be given the test again, so it is allowed to return it.
         let is_withdrawn = was_withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
         let ending = lease_result(case, ending, is_withdrawn, self.output_cap);
-        // Tests that were withdrawn or returned are leased again, so they are no progress. Otherwise a peer could keep the
-        // run waiting for ever by returning them.
+        // Withdrawn or returned tests are leased again, so they don't count as progress. Otherwise
+        // a peer could stall the run forever by returning them.
         if !is_withdrawn && ending.as_expected().is_some() {
             self.stall.progressed();
             if !self.worked {
@@ -486,23 +494,23 @@ impl ProxyCore {
         match self.state {
             ProxyState::Serving => {
                 self.leases
-                    .extend(leases.iter().map(|lease| (lease.id, Out::Making)));
+                    .extend(leases.iter().map(|lease| (lease.id, LeaseState::Making)));
                 self.unused_ticks = None;
                 effects.push(Effect::Make(leases));
             }
-            // The scheduler has the `Lost` event, or will read it soon.
+            // The scheduler has been sent the `Lost` event, which covers these leases too.
             ProxyState::Over => {}
             _ => effects.extend(leases.iter().map(|lease| withdrawn(lease.id))),
         }
     }
 
-    /// Sends the cases that were made, in as few messages as their limits allow.
+    /// Sends the built cases in as few messages as the size limits allow.
     fn made(&mut self, made: Vec<(LeaseId, Made)>, effects: &mut Vec<Effect>) {
         let mut batch = Vec::new();
         let mut batch_bytes = 0;
         for (lease, made) in made {
-            // A missing lease was withdrawn meanwhile.
-            if !matches!(self.leases.get(&lease), Some(Out::Making)) {
+            // The lease was withdrawn in the meantime.
+            if !matches!(self.leases.get(&lease), Some(LeaseState::Making)) {
                 continue;
             }
             let (case, size) = match sendable(made) {
@@ -524,10 +532,11 @@ impl ProxyCore {
                 case: (*case).clone(),
                 keep_output: self.keep_output,
             });
-            // The result will be joined with this copy: names and expectations never come from the peer.
+            // Keep a copy to combine with the result: names and expectations are never taken from
+            // the peer.
             self.leases.insert(
                 lease,
-                Out::There {
+                LeaseState::Sent {
                     case,
                     withdrawn: false,
                 },
@@ -542,15 +551,15 @@ impl ProxyCore {
         let mut there = Vec::new();
         for lease in leases {
             match self.leases.get_mut(&lease) {
-                Some(Out::Making) => {
+                Some(LeaseState::Making) => {
                     self.leases.remove(&lease);
                     effects.push(withdrawn(lease));
                 }
-                Some(Out::There { withdrawn, .. }) if !*withdrawn => {
+                Some(LeaseState::Sent { withdrawn, .. }) if !*withdrawn => {
                     *withdrawn = true;
                     there.push(lease.0);
                 }
-                // Answered already.
+                // Already completed or withdrawn.
                 _ => {}
             }
         }
@@ -586,7 +595,7 @@ impl ProxyCore {
         effects: &mut Vec<Effect>,
     ) {
         log::debug!(
-            "a proxy ends in the state {:?} with {} leases: {reason}",
+            "proxy ended in state {:?} with {} leases: {reason}",
             self.state,
             self.leases.len()
         );
@@ -615,7 +624,7 @@ impl ProxyCore {
         }));
     }
 
-    fn strayed(&mut self, effects: &mut Vec<Effect>) {
+    fn count_stray_update(&mut self, effects: &mut Vec<Effect>) {
         log::debug!("a peer reports on a lease that it does not have");
         self.stray += 1;
         if self.stray > MAX_STRAY {
@@ -636,7 +645,7 @@ fn withdrawn(lease: LeaseId) -> Effect {
     answer(lease, LeaseResult::Withdrawn)
 }
 
-/// Returns a case with its size on the wire, or the result of its lease if it cannot be sent.
+/// Returns a case and its wire size, or the lease's result if the case cannot be sent.
 fn sendable(made: Made) -> Result<(Box<TestCase>, usize), LeaseResult> {
     let case = made.map_err(LeaseResult::Failed)?;
     let size = wire_size(&case);
@@ -647,11 +656,11 @@ fn sendable(made: Made) -> Result<(Box<TestCase>, usize), LeaseResult> {
     Ok((case, size))
 }
 
-/// Bounds what a peer has sent about a test, and makes it safe to show.
+/// Truncates a peer's result for a test, and makes it safe to display.
 fn sanitize(run: &mut JudgedRun, output_cap: usize) {
     run.output.stdout.cut_to(output_cap);
     run.output.stderr.cut_to(output_cap);
-    // The judge's texts come from the peer, too.
+    // The judge's messages also come from the peer, so they are untrusted.
     run.judgement.why = run
         .judgement
         .why
@@ -662,7 +671,7 @@ fn sanitize(run: &mut JudgedRun, output_cap: usize) {
         .take()
         .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
     if let Some(diagnosis) = &mut run.output.diagnosis {
-        diagnosis.distrust();
+        diagnosis.sanitize_from_peer();
     }
     if let Some(warm) = &mut run.warm_attempt {
         warm.warm_attempt = None;
@@ -674,7 +683,7 @@ fn sanitize(run: &mut JudgedRun, output_cap: usize) {
     }
 }
 
-/// Converts a peer's answer about a test to a lease result.
+/// Converts a peer's response for a test to a lease result.
 fn lease_result(
     case: Box<TestCase>,
     ending: RemoteEnding,
@@ -698,7 +707,7 @@ fn lease_result(
             }))
         }
         RemoteEnding::Withdrawn if withdrawn => LeaseResult::Withdrawn,
-        // Not `Withdrawn`: otherwise the peer would get the test again and again.
+        // Not `Withdrawn`, or the test would be leased to this peer again and again.
         RemoteEnding::Withdrawn => LeaseResult::ExecutorError {
             reason: "it returned the test".into(),
         },
@@ -709,8 +718,8 @@ fn lease_result(
     }
 }
 
-/// Returns true if the peer may soon be reachable again after a link that ended with `end`. A peer that refuses us, has
-/// another key or breaks the protocol would do so again.
+/// Whether the peer may be reachable again soon after a link ended with `end`. A peer that rejected
+/// us, has a different key or violated the protocol would only do so again.
 fn may_come_back(end: &End) -> bool {
     match end {
         End::Unreachable(_)
@@ -756,34 +765,34 @@ fn kind(message: &WorkMessage) -> &'static str {
     }
 }
 
-/// This run's share of a peer. `None` stands for all of it.
+/// This run's share of a peer's slots. `None` means that the peer is not shared.
 #[derive(Debug, Default)]
 struct KnownShare {
     current: Option<Share>,
-    told: Option<Share>,
+    reported: Option<Share>,
     quiet: u32,
 }
 
 impl KnownShare {
-    /// Whether tests of this run may have to wait for those of others.
+    /// Whether this run's tests may have to wait for those of other runs.
     fn is_partial(&self) -> bool {
         self.current.is_some()
     }
 
-    /// Records what the peer says.
+    /// Records the share that the peer reported.
     fn set(&mut self, share: Share, effects: &mut Vec<Effect>) {
         self.current = (share.clients > 1 || share.local_run).then_some(share);
-        self.tell_if_due(effects);
+        self.report_if_due(effects);
     }
 
     fn tick(&mut self, effects: &mut Vec<Effect>) {
         self.quiet = self.quiet.saturating_sub(1);
-        self.tell_if_due(effects);
+        self.report_if_due(effects);
     }
 
-    fn tell_if_due(&mut self, effects: &mut Vec<Effect>) {
-        if self.quiet == 0 && self.told != self.current {
-            self.told = self.current;
+    fn report_if_due(&mut self, effects: &mut Vec<Effect>) {
+        if self.quiet == 0 && self.reported != self.current {
+            self.reported = self.current;
             self.quiet = QUIET_TICKS;
             effects.push(Effect::Notice(self.text()));
         }
@@ -798,11 +807,7 @@ impl KnownShare {
         else {
             return "is no longer shared".into();
         };
-        let with = if local_run {
-            " with a run of its own"
-        } else {
-            ""
-        };
+        let with = if local_run { " with a local run" } else { "" };
         let part = if clients > 1 {
             format!("1/{clients} of ")
         } else {

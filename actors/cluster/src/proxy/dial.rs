@@ -1,4 +1,4 @@
-//! Dials the Work ports of peers: for a run, or only to see whether they answer.
+//! Dials the Work ports of peers, either for a run or as a connectivity check.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{
-    Admission, Close, End, Link, LinkEvent, LinkNews, Settings, Tls, TlsError,
+    Admission, Close, End, Link, LinkEvent, LinkUpdate, Settings, Tls, TlsError,
 };
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use crate::launch::UnfitError;
 
-/// What all links of a run share. So do its clones.
+/// The state shared by all links of a run. Clones share it too.
 #[derive(Clone)]
 pub struct PortDialler {
     /// The identity of this client.
@@ -30,13 +30,13 @@ pub struct PortDialler {
 }
 
 impl PortDialler {
-    /// Starts a link with this number. With `key`, only a peer with that key is accepted.
+    /// Starts a link with this id. If `key` is set, only a peer with that key is accepted.
     pub(super) fn dial(
         &self,
         number: u64,
         address: SocketAddr,
         key: Option<Fingerprint>,
-        owner: Recipient<LinkNews<WorkMessage>>,
+        owner: Recipient<LinkUpdate<WorkMessage>>,
     ) -> Result<Addr<Link<WorkMessage>>, TlsError> {
         let keys = key.map_or_else(|| self.trusted.clone(), |key| TrustedKeys::from_iter([key]));
         let tls = Tls::new(self.identity.signing_key(), Admission::TrustedKeys(keys))?;
@@ -51,13 +51,13 @@ impl PortDialler {
     }
 }
 
-/// Why a Work port does not answer a check.
+/// An error checking a Work port.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
     /// This machine's key cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The link did not come up.
+    /// The link could not be established.
     #[error(transparent)]
     Link(#[from] End),
     /// The peer cannot run any build.
@@ -68,7 +68,8 @@ pub enum CheckError {
     Stopped(#[from] oneshot::error::RecvError),
 }
 
-/// Dials a port at which one of `keys` must answer, on a machine whose architecture `fits`. Returns what the peer says of itself.
+/// Checks that a peer with one of `keys` is listening at `address` and that its architecture
+/// `fits`. Returns a description of the peer.
 ///
 /// # Errors
 /// [`CheckError`]
@@ -110,11 +111,11 @@ impl Actor for PortCheck {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<WorkMessage>> for PortCheck {
+impl Handler<LinkUpdate<WorkMessage>> for PortCheck {
     type Result = ();
 
-    fn handle(&mut self, news: LinkNews<WorkMessage>, _: &mut Self::Context) {
-        let result = match news.what {
+    fn handle(&mut self, update: LinkUpdate<WorkMessage>, _: &mut Self::Context) {
+        let result = match update.what {
             LinkEvent::Up(up) => {
                 up.link.do_send(Close {
                     reason: "it was only a check".into(),

@@ -1,12 +1,14 @@
-//! Decides where each peer gets a large blob from: from this machine, or from a peer that has it. Without a clock or an
-//! actor.
+//! Decides whether each peer receives a large blob from this machine or from another peer. This is
+//! a pure state machine, without a clock or an actor.
 //!
-//! The first peer that requests a blob gets it from this machine. The others wait until that peer is ready, and fetch
-//! the blob from it. Each ready peer serves others in turn, a few at a time. So a hundred peers do not all pull the
-//! same engine through this machine's network connection. A peer that cannot fetch a blob requests it again, and gets
-//! it from this machine. So does a peer that has waited too long.
+//! The first peer to request a blob receives it from this machine. The others wait until that peer
+//! is ready, and fetch the blob from there. Every ready peer then serves a few others at a time, so
+//! that a hundred peers do not all pull the same engine through this machine's uplink. If a fetch
+//! fails, the peer requests the blob again and this machine sends it directly. The same happens if
+//! a peer has waited too long.
 //!
-//! Nobody waits for a peer that is silent, or is sent to one from which a fetch has failed.
+//! Unresponsive peers are never waited for, and a peer is no longer used as a source once a fetch
+//! from it has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,13 +24,13 @@ const MAX_SERVED: usize = 3;
 pub struct Holder {
     /// The peer's key.
     pub key: Fingerprint,
-    /// The exporter value of the link to the peer, by which tickets name the job there.
+    /// The TLS exporter value of the link to the peer, which tickets use to identify the job there.
     pub job: [u8; 32],
 }
 
-/// The source of some blobs.
+/// Where a peer should obtain some blobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Grant {
+pub enum BlobSource {
     /// This machine sends them.
     Own(Vec<Digest>),
     /// The peer fetches them from another peer.
@@ -44,7 +46,8 @@ pub struct Exchange {
 #[derive(Debug)]
 struct ExchangePeer {
     holder: Holder,
-    /// True if the peer has all inputs of the run, and no fetch from it has failed.
+    /// Whether the peer can serve blobs: it has all inputs of the run, and no fetch from it has
+    /// failed.
     serves: bool,
     silent: bool,
     /// The blobs that the peer has requested, each with its source.
@@ -60,8 +63,8 @@ enum SourceState {
     From(ExecutorId),
 }
 
-/// The grants to send, each with its receiver.
-pub type Grants = Vec<(ExecutorId, Grant)>;
+/// Source assignments, each with the peer that it is for.
+pub type SourceAssignments = Vec<(ExecutorId, BlobSource)>;
 
 impl ExchangePeer {
     fn new(holder: Holder) -> Self {
@@ -73,19 +76,23 @@ impl ExchangePeer {
         }
     }
 
-    /// Gives this source to the blobs that it waits for and that `takes` accepts, and returns them.
-    fn grant(&mut self, source: SourceState, mut takes: impl FnMut(Digest) -> bool) -> Vec<Digest> {
-        let mut granted = Vec::new();
+    /// Assigns `source` to each waiting blob that `takes` accepts, and returns those blobs.
+    fn assign(
+        &mut self,
+        source: SourceState,
+        mut takes: impl FnMut(Digest) -> bool,
+    ) -> Vec<Digest> {
+        let mut assigned = Vec::new();
         for (digest, state) in &mut self.blobs {
             if *state == SourceState::Waits && takes(*digest) {
                 *state = source;
-                granted.push(*digest);
+                assigned.push(*digest);
             }
         }
-        granted
+        assigned
     }
 
-    /// Returns the peers that it fetches from.
+    /// Returns the peers that this peer is fetching from.
     fn holders(&self) -> BTreeSet<ExecutorId> {
         self.blobs
             .values()
@@ -105,8 +112,14 @@ impl SourceState {
 }
 
 impl Exchange {
-    /// Handles a peer's request for large blobs. A blob that the peer requests a second time is sent from this machine.
-    pub fn asks(&mut self, peer: ExecutorId, holder: Holder, digests: &[Digest]) -> Grants {
+    /// Handles a peer's request for large blobs. A blob that the peer requests a second time is
+    /// sent from this machine.
+    pub fn asks(
+        &mut self,
+        peer: ExecutorId,
+        holder: Holder,
+        digests: &[Digest],
+    ) -> SourceAssignments {
         let asker = self
             .peers
             .entry(peer)
@@ -130,15 +143,15 @@ impl Exchange {
                 .entry(holder)
                 .and_modify(|holder| holder.serves = false);
         }
-        let mut grants = self.grant_waiting();
+        let mut assignments = self.assign_waiting();
         if !again.is_empty() {
-            grants.push((peer, Grant::Own(again)));
+            assignments.push((peer, BlobSource::Own(again)));
         }
-        grants
+        assignments
     }
 
-    /// Records that a peer has all inputs, whether it had to request any or not.
-    pub fn ready(&mut self, peer: ExecutorId, holder: Holder) -> Grants {
+    /// Records that a peer has all inputs, whether or not it had to request any.
+    pub fn ready(&mut self, peer: ExecutorId, holder: Holder) -> SourceAssignments {
         let peer = self
             .peers
             .entry(peer)
@@ -146,19 +159,20 @@ impl Exchange {
         peer.serves = true;
         peer.silent = false;
         peer.blobs.clear();
-        self.grant_waiting()
+        self.assign_waiting()
     }
 
-    /// Removes a peer that has gone. Peers that were fetching from it will request the blobs again.
-    pub fn left(&mut self, peer: ExecutorId) -> Grants {
+    /// Removes a disconnected peer. Peers that were fetching from it will request the blobs again.
+    pub fn left(&mut self, peer: ExecutorId) -> SourceAssignments {
         self.peers.remove(&peer);
-        self.grant_waiting()
+        self.assign_waiting()
     }
 
-    /// Returns the blobs for which a peer has waited long enough. This machine is their source from now on.
-    pub fn impatient(&mut self, peer: ExecutorId) -> Vec<Digest> {
+    /// Stops waiting for other peers. Returns the blobs that this peer was waiting for, which this
+    /// machine must now send.
+    pub fn stop_waiting(&mut self, peer: ExecutorId) -> Vec<Digest> {
         match self.peers.get_mut(&peer) {
-            Some(peer) => peer.grant(SourceState::Own, |_| true),
+            Some(peer) => peer.assign(SourceState::Own, |_| true),
             None => Vec::new(),
         }
     }
@@ -170,8 +184,8 @@ impl Exchange {
             .is_some_and(|peer| !peer.blobs.is_empty())
     }
 
-    /// Records whether a peer is silent.
-    pub fn silent(&mut self, peer: ExecutorId, silent: bool) -> Grants {
+    /// Records whether a peer is unresponsive, and reassigns the waiting blobs accordingly.
+    pub fn silent(&mut self, peer: ExecutorId, silent: bool) -> SourceAssignments {
         let Some(peer) = self
             .peers
             .get_mut(&peer)
@@ -180,13 +194,14 @@ impl Exchange {
             return Vec::new();
         };
         peer.silent = silent;
-        self.grant_waiting()
+        self.assign_waiting()
     }
 
-    /// Grants waiting peers the blobs that have a source now.
-    fn grant_waiting(&mut self) -> Grants {
+    /// Assigns sources to waiting blobs wherever one is available.
+    fn assign_waiting(&mut self) -> SourceAssignments {
         let mut holders = self.holders();
-        // The blobs that some peer is receiving. Once that peer is ready, the others can fetch them from it.
+        // The blobs that are in flight to some peer. Once that peer is ready, the others can fetch
+        // them from it.
         let blobs = self
             .peers
             .values()
@@ -196,29 +211,31 @@ impl Exchange {
             .filter(|(_, state)| **state != SourceState::Waits)
             .map(|(digest, _)| *digest)
             .collect();
-        let mut grants = Vec::new();
+        let mut assignments = Vec::new();
         for (&number, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.silent) {
             let Some((&(served, from), &holder)) = holders.first_key_value() else {
-                // No peer can serve yet. The first that waits for a blob gets it from here, and the others wait for that one.
-                let blobs = peer.grant(SourceState::Own, |digest| underway.insert(digest));
+                // No peer can serve yet. Send each blob directly to the first peer that needs it,
+                // and let the others wait for that peer.
+                let blobs = peer.assign(SourceState::Own, |digest| underway.insert(digest));
                 if !blobs.is_empty() {
-                    grants.push((number, Grant::Own(blobs)));
+                    assignments.push((number, BlobSource::Own(blobs)));
                 }
                 continue;
             };
-            // The first holder is the least busy, so if it is full, all are, and the peer waits. A peer fetches all its
-            // blobs from one holder, because it runs only two fetches at a time.
-            let blobs = peer.grant(SourceState::From(from), |_| served < MAX_SERVED);
+            // The first holder is the least busy, so if it is full, all are, and the peer waits. A
+            // peer fetches all its blobs from one holder, because it runs only two fetches at a
+            // time.
+            let blobs = peer.assign(SourceState::From(from), |_| served < MAX_SERVED);
             if !blobs.is_empty() {
                 holders.pop_first();
                 holders.insert((served + 1, from), holder);
-                grants.push((number, Grant::Elsewhere(blobs, holder)));
+                assignments.push((number, BlobSource::Elsewhere(blobs, holder)));
             }
         }
-        grants
+        assignments
     }
 
-    /// Returns the peers that can be fetched from, by the number of peers that they serve.
+    /// Returns the peers that can serve blobs, least busy first.
     fn holders(&self) -> BTreeMap<(usize, ExecutorId), Holder> {
         let heard = || self.peers.iter().filter(|(_, peer)| !peer.silent);
         let mut served: BTreeMap<ExecutorId, usize> = BTreeMap::new();
@@ -254,18 +271,18 @@ mod tests {
         Digest([number; 32])
     }
 
-    fn asks(exchange: &mut Exchange, number: u32, blob: u8) -> Grants {
+    fn asks(exchange: &mut Exchange, number: u32, blob: u8) -> SourceAssignments {
         exchange.asks(ExecutorId(number), holder(number), &[digest(blob)])
     }
 
-    fn own(number: u32) -> (ExecutorId, Grant) {
-        (ExecutorId(number), Grant::Own(vec![digest(1)]))
+    fn own(number: u32) -> (ExecutorId, BlobSource) {
+        (ExecutorId(number), BlobSource::Own(vec![digest(1)]))
     }
 
-    fn from(number: u32, there: u32) -> (ExecutorId, Grant) {
+    fn from(number: u32, there: u32) -> (ExecutorId, BlobSource) {
         (
             ExecutorId(number),
-            Grant::Elsewhere(vec![digest(1)], holder(there)),
+            BlobSource::Elsewhere(vec![digest(1)], holder(there)),
         )
     }
 
@@ -349,10 +366,13 @@ mod tests {
         let mut exchange = Exchange::default();
         let blobs = [1, 2, 3].map(digest);
         (1..=3).for_each(|number| drop(exchange.ready(ExecutorId(number), holder(number))));
-        let grants = exchange.asks(ExecutorId(4), holder(4), &blobs);
+        let assignments = exchange.asks(ExecutorId(4), holder(4), &blobs);
         assert_eq!(
-            grants,
-            [(ExecutorId(4), Grant::Elsewhere(blobs.to_vec(), holder(1)))]
+            assignments,
+            [(
+                ExecutorId(4),
+                BlobSource::Elsewhere(blobs.to_vec(), holder(1))
+            )]
         );
     }
 
@@ -361,9 +381,9 @@ mod tests {
         let mut exchange = Exchange::default();
         asks(&mut exchange, 1, 1);
         asks(&mut exchange, 2, 1);
-        assert_eq!(exchange.impatient(ExecutorId(2)), [digest(1)]);
-        assert_eq!(exchange.impatient(ExecutorId(2)), []);
-        assert_eq!(exchange.impatient(ExecutorId(9)), []);
+        assert_eq!(exchange.stop_waiting(ExecutorId(2)), [digest(1)]);
+        assert_eq!(exchange.stop_waiting(ExecutorId(2)), []);
+        assert_eq!(exchange.stop_waiting(ExecutorId(9)), []);
     }
 
     proptest! {
@@ -372,13 +392,13 @@ mod tests {
             steps in proptest::collection::vec((0..3_u8, 1..6_u32, 1..4_u8), 0..60),
         ) {
             let mut exchange = Exchange::default();
-            let mut granted: BTreeMap<ExecutorId, BTreeSet<Digest>> = BTreeMap::new();
-            let mut asked = granted.clone();
+            let mut assigned: BTreeMap<ExecutorId, BTreeSet<Digest>> = BTreeMap::new();
+            let mut asked = assigned.clone();
             let mut gone = BTreeSet::new();
-            let note = |grants: Grants, granted: &mut BTreeMap<_, BTreeSet<_>>| {
-                for (number, grant) in grants {
-                    let (Grant::Own(blobs) | Grant::Elsewhere(blobs, _)) = grant;
-                    granted.entry(number).or_default().extend(blobs);
+            let note = |assignments: SourceAssignments, assigned: &mut BTreeMap<_, BTreeSet<_>>| {
+                for (number, source) in assignments {
+                    let (BlobSource::Own(blobs) | BlobSource::Elsewhere(blobs, _)) = source;
+                    assigned.entry(number).or_default().extend(blobs);
                 }
             };
             for (step, number, blob) in steps {
@@ -389,27 +409,27 @@ mod tests {
                 match step {
                     0 => {
                         asked.entry(peer).or_default().insert(digest(blob));
-                        note(asks(&mut exchange, number, blob), &mut granted);
+                        note(asks(&mut exchange, number, blob), &mut assigned);
                     }
                     // A peer becomes ready only once it was granted everything it requested.
-                    1 if granted.get(&peer) == asked.get(&peer) => {
-                        note(exchange.ready(peer, holder(number)), &mut granted);
+                    1 if assigned.get(&peer) == asked.get(&peer) => {
+                        note(exchange.ready(peer, holder(number)), &mut assigned);
                     }
                     1 => {}
                     _ => {
                         gone.insert(peer);
-                        note(exchange.left(peer), &mut granted);
+                        note(exchange.left(peer), &mut assigned);
                     }
                 }
                 prop_assert!(exchange.holders().keys().all(|(served, _)| *served <= MAX_SERVED));
             }
             let numbers: Vec<_> = exchange.peers.keys().copied().collect();
             for number in numbers {
-                let blobs = exchange.impatient(number);
+                let blobs = exchange.stop_waiting(number);
                 if !blobs.is_empty() {
-                    note(vec![(number, Grant::Own(blobs))], &mut granted);
+                    note(vec![(number, BlobSource::Own(blobs))], &mut assigned);
                 }
-                prop_assert_eq!(granted.get(&number), asked.get(&number));
+                prop_assert_eq!(assigned.get(&number), asked.get(&number));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Gateways: peers within this process, which have tests run by a service with a protocol of its own.
+//! Gateways: in-process peers that forward tests to an external service with a different protocol.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -8,18 +8,20 @@ use flotilla_messages::port::work::WorkMessage;
 use flotilla_store::inputs::Tree;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
-/// Why a gateway's service cannot run tests. Each gateway has errors of its own.
+/// An error from a gateway's service. Each gateway defines its own error types.
 pub type GatewayError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Plays the peer's part of the Work protocol, over channels. It reads the inputs itself, so it never sends `Want`.
+/// Implements the peer's side of the Work protocol over channels. A gateway reads the inputs
+/// directly, so it never sends `Want`.
 pub trait Gateway: Debug + Send + Sync {
-    /// Serves a job in the background, until its orders end. It drops the events when it has cleaned up.
+    /// Serves a job in the background until `job.orders` is closed. Drops `job.events` once cleanup
+    /// is complete.
     fn serve(self: Arc<Self>, job: GatewayJob);
 
-    /// Asks the service whether it can run tests, and returns what it says of itself. Blocks.
+    /// Checks that the service can run tests, and returns a description of it. Blocking.
     ///
     /// # Errors
-    /// Why it cannot.
+    /// Fails if the service cannot run tests.
     fn check(&self) -> Result<String, GatewayError>;
 }
 
@@ -27,42 +29,42 @@ pub trait Gateway: Debug + Send + Sync {
 pub struct GatewayJob {
     /// The inputs.
     pub tree: Arc<Tree>,
-    /// What a peer would be asked for.
+    /// The work packet that a real peer would receive.
     pub packet: WorkPacket,
-    /// The client's messages.
+    /// Messages from the client.
     pub orders: UnboundedReceiver<WorkMessage>,
-    /// The way back.
+    /// Events for the client.
     pub events: UnboundedSender<GatewayEvent>,
 }
 
 /// What a gateway reports.
 #[derive(Debug)]
 pub enum GatewayEvent {
-    /// The service answers. Comes before all messages.
+    /// The service is reachable. Precedes all messages.
     Up {
-        /// The number of tests that it is given at a time.
+        /// The number of tests that the service is given concurrently.
         slots: usize,
     },
-    /// A message of the peer.
-    Said(WorkMessage),
+    /// A Work protocol message from the gateway.
+    Received(WorkMessage),
     /// The service lacks this many bytes of inputs.
     Lacks(u64),
-    /// Some of the lacking inputs were sent.
+    /// Some of the missing inputs were uploaded.
     Sent {
         /// The size on the wire, in bytes.
         packed: u64,
         /// The size before compression, in bytes.
         unpacked: u64,
     },
-    /// An input has changed since the scan; the reason. Nothing follows.
+    /// An input has changed since the scan. This is the last event.
     Outdated(String),
-    /// News for the user, which read well after the peer's name.
+    /// A status message that is displayed after the peer's name.
     Notice(String),
-    /// The service cannot be used. Nothing follows.
+    /// The service cannot be used. This is the last event.
     Failed {
-        /// Reads well after its name and a colon.
+        /// The reason, which is displayed after the peer's name and a colon.
         reason: String,
-        /// Whether it may come back.
+        /// Whether a retry may succeed.
         again: bool,
     },
 }

@@ -1,5 +1,5 @@
-//! A peer as an executor: [`PeerProxy`] takes the scheduler's orders as
-//! [`LocalPool`](flotilla_execution::pool::LocalPool) does, and has a peer carry them out.
+//! Presents a peer as an executor. [`PeerProxy`] accepts the same orders from the scheduler as
+//! [`LocalPool`](flotilla_execution::pool::LocalPool), and forwards them to the peer.
 //!
 //! ```text
 //!  Scheduler ──Order──▶ PeerProxy ──SendMessage──▶ Link ◀──▶ the peer's Work port
@@ -9,21 +9,26 @@
 //!
 //! # How far a peer is trusted
 //!
-//! A peer is a machine that the user has approved, or that an approved machine has approved in turn. It can give any
-//! answer for the tests it is given, once each, and for no others. Names, cases and expectations stay on this machine,
-//! and results for leases that the peer does not have are not counted.
+//! A peer is a machine that the user has approved, directly or through another approved machine. It
+//! can report any result for the tests leased to it, once each, but not for other tests. Names,
+//! cases and expectations stay on this machine, and results for leases that the peer does not hold
+//! are ignored.
 //!
-//! - The scheduler confirms its first results and a sample of the others on another machine (`--confirm-failures`). That
-//!   finds a broken machine, but not a liar who hides a few failures among many passes.
-//! - A peer that is silent, stalls, floods or breaks the protocol costs only time: its leases run elsewhere.
+//! - The scheduler confirms a peer's first results, and a sample of the rest, on another machine
+//!   (`--confirm-failures`). This detects a broken machine, but not a malicious one that hides a
+//!   few failures among many passes.
+//! - A peer that goes silent, stalls, floods us or violates the protocol only costs time: its
+//!   leases are run elsewhere.
 //!
-//! Users who must not depend on other machines run with `--no-network`. Each report names the place where its test ran.
+//! Users who must not depend on other machines should pass `--no-network`. Every test report
+//! records where the test ran.
 //!
-//! # The parts
+//! # Structure
 //!
-//! [`ProxyCore`] holds the conversation with the peer, without a clock, a socket or an actor. The actor around it reaches
-//! the peer at a port, as a worker or through a [`Gateway`], and sends it the inputs that it lacks. All proxies of a run
-//! share one `CaseMaker`, and one exchange that decides which peers get large blobs from other peers.
+//! [`ProxyCore`] implements the protocol as a pure state machine. The actor that wraps it connects
+//! to the peer (a daemon's port, a worker or a [`Gateway`]) and sends it any missing inputs. All
+//! proxies of a run share one `CaseMaker`, and one exchange that decides which peers fetch large
+//! blobs from other peers.
 
 mod actor;
 mod cases;
@@ -40,7 +45,7 @@ mod turns;
 
 pub use actor::PeerProxy;
 pub(crate) use actor::{
-    Distrust, JobInputs, JobTerms, ProxyEvent, ProxyEventKind, Scan, StopProxy,
+    Distrust, JobInputs, JobSettings, ProxyEvent, ProxyEventKind, Scan, StopProxy,
 };
 pub(crate) use cases::CaseMaker;
 pub use core::{Blameless, Effect, Input, Made, PeerLimits, ProxyCore, ProxyEnd};

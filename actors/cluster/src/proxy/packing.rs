@@ -1,4 +1,5 @@
-//! Makes the packs for one peer, compressed as hard as its link leaves time for, and the differences.
+//! Builds the packs and deltas for one peer, adapting the compression level to the speed of its
+//! link.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
@@ -10,10 +11,12 @@ use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_os::lock;
 use flotilla_store::inputs::{Bases, Packs, SendError, Tree};
 
-/// With this many bytes in its queue, a link is slower than compression: the kernel has as much as it takes.
+/// A link with this many bytes queued is slower than compression, because the kernel's send buffer
+/// must be full.
 const BUSY_QUEUE: usize = 32 << 10;
-/// The efforts, from a link that is quick to one that is slow. A pack that finds the link busy moves two steps up, any other
-/// one step down. The last effort has many steps: a slow link does not run dry as soon as its queue is empty.
+/// Compression levels, from fast links to slow ones. A pack that finds the link busy moves two
+/// steps up, and any other moves one step down. The highest level spans many steps, because a slow
+/// link is still transmitting for a while after its queue empties.
 const STEPS: [Effort; 16] = {
     use Effort::{High, Least, Low, Medium, Most};
     [
@@ -22,38 +25,39 @@ const STEPS: [Effort; 16] = {
     ]
 };
 
-/// The step of a new link.
+/// The initial index into [`STEPS`].
 const FIRST_STEP: usize = 5;
 
-/// The most bytes of packs that a run keeps for further workers.
+/// Maximum bytes of packs that a run caches for later workers.
 const MAX_KEPT_BYTES: usize = 96 << 20;
 
-/// The packs that were made for workers, by the blobs that were requested. Workers of one pool request the same.
+/// Packs built for workers, keyed by the requested blobs. Workers in the same pool make identical
+/// requests.
 #[derive(Debug, Default)]
-pub(super) struct KeptPacks {
+pub(super) struct PackCache {
     packs: BTreeMap<Vec<Digest>, Arc<[Pack]>>,
-    /// The size of these packs.
+    /// The total size of the packs.
     bytes: usize,
 }
 
-/// How packs are made for one peer. Clones share their content.
+/// The packing state for one peer. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Packing {
     /// An index of [`STEPS`].
     step: Arc<AtomicUsize>,
     /// The bases that the peer has.
     pub(super) bases: Vec<Digest>,
-    /// The blobs that were sent as differences. If the peer requests one again, it gets it whole.
+    /// The blobs that were sent as deltas. If the peer requests one again, it is sent in full.
     patched: Arc<Mutex<BTreeSet<Digest>>>,
-    /// The packs that it shares with others, if it is a worker.
-    pub(super) kept: Option<Arc<Mutex<KeptPacks>>>,
+    /// The shared pack cache, if the peer is a worker.
+    pub(super) kept: Option<Arc<Mutex<PackCache>>>,
 }
 
 /// A message with the content of blobs.
 #[derive(Debug)]
 pub(super) enum Parcel {
     Pack(Pack),
-    /// A piece of a difference, which stands for this many bytes of its blob.
+    /// A chunk of a delta, and the number of blob bytes that it represents.
     Difference(DifferencePiece, u64),
 }
 
@@ -69,8 +73,9 @@ impl Default for Packing {
 }
 
 impl Packing {
-    /// Records that a pack found this many bytes waiting before it. A small pack says nothing: it took no time to make.
-    pub(super) fn found_queue(&self, pack: &Pack, bytes: usize) {
+    /// Adapts the compression level to the backlog of `bytes` that a pack found on the link. Small
+    /// packs are ignored, because they take no time to build.
+    pub(super) fn adapt_to_backlog(&self, pack: &Pack, bytes: usize) {
         if pack.unpacked as usize >= MAX_PACK_SIZE / 4 {
             let step = self.step.load(Relaxed);
             let next = if bytes >= BUSY_QUEUE {
@@ -98,7 +103,7 @@ impl Packing {
         let mut whole = Vec::new();
         for blob in asked {
             match bases.prepare(&blob, &self.bases) {
-                Some((base, difference)) if self.is_first_difference(blob) => {
+                Some((base, difference)) if self.claim_delta(blob) => {
                     if !pieces(blob, tree.size(&blob), base, &difference).all(&mut take) {
                         return Ok(());
                     }
@@ -109,7 +114,7 @@ impl Packing {
         if self.kept.is_none() {
             return self.pack_whole(tree, whole, &mut take).map(drop);
         }
-        // Each large file is kept by itself, since workers differ in which of them they lack.
+        // Cache each large file separately, since workers differ in which ones they lack.
         let (large, small): (Vec<_>, _) = whole
             .into_iter()
             .partition(|blob| tree.size(blob) >= LARGE_BLOB);
@@ -121,7 +126,7 @@ impl Packing {
         Ok(())
     }
 
-    /// Passes the packs of these blobs to `take`. Returns false as soon as that does.
+    /// Passes the packs for these blobs to `take`. Stops and returns false if `take` returns false.
     fn pack_whole(
         &self,
         tree: &Tree,
@@ -137,7 +142,7 @@ impl Packing {
         let mut made_bytes = 0;
         let mut packs = Packs::new(tree, blobs.iter().copied())?;
         loop {
-            // A pack that is kept is sent many times, so it is worth more effort.
+            // A cached pack is sent many times, so it is worth compressing harder.
             let least = if made.is_some() {
                 Effort::Medium
             } else {
@@ -165,13 +170,13 @@ impl Packing {
         Ok(true)
     }
 
-    fn is_first_difference(&self, blob: Digest) -> bool {
+    fn claim_delta(&self, blob: Digest) -> bool {
         let mut patched = lock(&self.patched);
         patched.insert(blob)
     }
 }
 
-/// Cuts the difference of a blob of this size into messages.
+/// Splits the delta for a blob of `size` bytes into messages.
 fn pieces(
     blob: Digest,
     size: u64,
@@ -227,7 +232,7 @@ mod tests {
         let packing = Packing::default();
         let find = |size: usize, bytes| {
             STEPS.iter().for_each(|_| {
-                packing.found_queue(
+                packing.adapt_to_backlog(
                     &Pack {
                         unpacked: size as u32,
                         data: Vec::new(),

@@ -3,12 +3,14 @@
 use flotilla_messages::packet::Engine;
 use flotilla_store::engine::runs_on;
 
-/// What the machines of one architecture get. Most runs have one platform, with all their builds.
+/// The part of a run that machines of one architecture receive. Most runs have a single platform
+/// that covers all builds.
 #[derive(Clone, Debug)]
 pub struct Platform {
-    /// What the engines of its builds require of a machine.
+    /// What the platform's engines require of a machine.
     pub engine: Engine,
-    /// The [builds](flotilla_messages::Entry::build) that these machines cannot run, and do not get.
+    /// The [builds](flotilla_messages::Entry::build) that these machines cannot run, and are
+    /// therefore not sent.
     pub lacks: Vec<u32>,
 }
 

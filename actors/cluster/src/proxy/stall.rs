@@ -1,7 +1,8 @@
-//! Notices a peer that keeps its link alive but gets nothing done.
+//! Detects a peer that keeps its link alive but makes no progress.
 //!
-//! Time is counted in ticks, not read from a clock, so that a peer is not blamed for the time that this process was
-//! stopped. Only what brings the run nearer to its end is progress: a peer can repeat anything else for ever.
+//! Time is counted in ticks rather than read from a clock, so that a peer is not blamed for time
+//! during which this process was suspended. Only events that bring the run closer to completion
+//! count as progress, because a peer could repeat anything else forever.
 
 use std::time::Duration;
 
@@ -9,25 +10,26 @@ use flotilla_messages::TestCase;
 
 /// The time between two ticks.
 pub const TICK: Duration = Duration::from_secs(1);
-/// The factor on the timeout while the peer serves other clients, whose runs may be long.
+/// The timeout multiplier while the peer is serving other clients, whose runs may be long.
 const QUEUE_FACTOR: u32 = 30;
-/// The slowest transfer of inputs that is waited for, in bytes per second.
+/// The slowest acceptable input transfer, in bytes per second.
 const SLOWEST_TRANSFER: u64 = 10_000;
-/// The slowest transfer between two peers. Its progress cannot be seen from here, so the time is granted in advance.
+/// The slowest acceptable transfer between two peers. Its progress is not visible from here, so the
+/// timeout is extended up front.
 const SLOWEST_FETCH: u64 = 1_000_000;
 
-/// What a run waits for from a peer.
+/// What the run is waiting for from a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaited {
-    /// The end of the jobs of other clients.
+    /// Other clients' jobs to finish.
     Turn,
-    /// The end of its draining.
+    /// The peer to stop draining.
     Drain,
-    /// The peer's offer to take tests.
+    /// The peer to accept tests.
     Ready,
-    /// The result of any test that it has.
+    /// The result of any leased test.
     Result,
-    /// The result of any test, while tests of others may take all of its job slots.
+    /// The result of any leased test, while other runs may be occupying all of the peer's slots.
     Slot,
 }
 
@@ -38,9 +40,9 @@ pub(super) struct StallWatch {
     /// The time that a failed test may spend in a debugger.
     debugger_time: Duration,
     waited: Duration,
-    /// The time that the peer's work may take, on top of the timeout.
-    granted: Duration,
-    /// Whether it was shared at any time since the last progress.
+    /// Extra time for the peer's work, added to the timeout.
+    allowance: Duration,
+    /// Whether the peer has been shared at any point since it last made progress.
     shared: bool,
 }
 
@@ -50,30 +52,32 @@ impl StallWatch {
             timeout,
             debugger_time,
             waited: Duration::ZERO,
-            granted: Duration::ZERO,
+            allowance: Duration::ZERO,
             shared: false,
         }
     }
 
-    /// The peer has delivered what was awaited.
+    /// Resets the timer because the peer has made progress.
     pub(super) fn progressed(&mut self) {
         *self = Self::new(self.timeout, self.debugger_time);
     }
 
-    /// The peer has taken this many bytes of inputs.
-    pub(super) fn took(&mut self, bytes: u64) {
+    /// Credits the time needed to transfer this many bytes of inputs.
+    pub(super) fn credit_transfer(&mut self, bytes: u64) {
         self.waited = self
             .waited
             .saturating_sub(time_for(bytes, SLOWEST_TRANSFER));
     }
 
-    /// The peer is to get this many bytes from another one.
-    pub(super) fn fetches(&mut self, bytes: u64) {
-        self.granted = self.granted.saturating_add(time_for(bytes, SLOWEST_FETCH));
+    /// Extends the timeout for fetching this many bytes from another peer.
+    pub(super) fn allow_for_fetch(&mut self, bytes: u64) {
+        self.allowance = self
+            .allowance
+            .saturating_add(time_for(bytes, SLOWEST_FETCH));
     }
 
-    /// The peer has this test, and may be running it, or a debugger on it.
-    pub(super) fn has(&mut self, case: &TestCase) {
+    /// Extends the timeout to cover running this test, including a debugger session.
+    pub(super) fn allow_for_test(&mut self, case: &TestCase) {
         let before = case.preparing_commands().map(|command| command.timeout);
         let setup = before.fold(Duration::ZERO, Duration::saturating_add);
         let limit = case
@@ -81,10 +85,10 @@ impl StallWatch {
             .saturating_add(case.term_grace.unwrap_or_default())
             .saturating_add(setup)
             .saturating_add(self.debugger_time);
-        self.granted = self.granted.max(limit);
+        self.allowance = self.allowance.max(limit);
     }
 
-    /// Counts one [`TICK`] of waiting. Returns the reason to give the peer up, if its time is over.
+    /// Counts one [`TICK`] of waiting. Returns an error message if the peer has timed out.
     pub(super) fn tick(&mut self, awaited: Awaited) -> Option<String> {
         self.waited += TICK;
         self.shared |= awaited == Awaited::Slot;
@@ -100,7 +104,7 @@ impl StallWatch {
         let limit = self
             .timeout
             .saturating_mul(factor)
-            .saturating_add(self.granted);
+            .saturating_add(self.allowance);
         (self.waited > limit).then(|| {
             format!(
                 "it {what} {} s (peer-timeout in runner.toml)",
@@ -125,7 +129,7 @@ mod tests {
             ..TestCase::for_tests("hang")
         };
         let mut watch = StallWatch::new(Duration::from_secs(1), Duration::from_secs(20));
-        watch.has(&case);
+        watch.allow_for_test(&case);
         let reason = (0..24).find_map(|_| watch.tick(Awaited::Result));
         assert_eq!(
             reason.unwrap(),

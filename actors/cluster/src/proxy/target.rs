@@ -1,4 +1,4 @@
-//! Which peer a proxy dials, and what a run calls it.
+//! The address, key and display name of a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use crate::launch::WorkerStart;
 /// A peer that may be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// The peer's name, as users know it.
+    /// The peer's display name.
     pub name: String,
     /// How it is reached.
     pub reach: Reach,
@@ -42,8 +42,9 @@ impl Reach {
         }
     }
 
-    /// Whether it is awaited from the start, however little work there is: a worker that connects costs its machine
-    /// anyway, and may take hours to come.
+    /// Whether the run waits for this peer from the start, regardless of the amount of work. A
+    /// worker that connects to the runner occupies its machine anyway, and may take hours to
+    /// arrive.
     pub fn is_awaited(&self) -> bool {
         match self {
             Self::Worker(start) => start.connects(),
@@ -52,14 +53,14 @@ impl Reach {
         }
     }
 
-    /// Whether it is a worker that has come through `--listen`.
+    /// Whether this is a worker that connected through `--listen`.
     pub fn joins(&self) -> bool {
         matches!(self, Self::Worker(WorkerStart::Joins(_)))
     }
 }
 
 impl Target {
-    /// Returns the peer that this machine's daemon reports, if it can be used.
+    /// Converts a peer reported by the local daemon. Returns `None` if the peer is not usable.
     pub fn reported(peer: &PeerView, names: &PeerNames<'_>) -> Option<Self> {
         if peer.obstacle.is_some() {
             return None;
@@ -73,8 +74,9 @@ impl Target {
     }
 }
 
-/// Names peers as `peerd status` does: by host name. If several trusted peers have the same one, the address is added. A
-/// peer with this machine's host name, such as a clone of the same image, is named by its address alone.
+/// Names peers as `peerd status` does: by host name. If several trusted peers have the same one,
+/// the address is added. A peer with this machine's host name, such as a clone of the same image,
+/// is named by its address alone.
 #[derive(Debug)]
 pub struct PeerNames<'a> {
     /// How many trusted peers have each name.
@@ -83,10 +85,10 @@ pub struct PeerNames<'a> {
 }
 
 impl<'a> PeerNames<'a> {
-    /// Prepares for naming some of these peers, which are all that the daemon knows.
+    /// Creates the names for `peers`, which must be the daemon's complete list.
     pub fn new(peers: &'a [PeerView]) -> Self {
         let mut trusted = BTreeMap::new();
-        // Strangers can call themselves anything, and run no tests.
+        // Ignore untrusted peers: they can claim any name, and never run tests.
         for name in peers
             .iter()
             .filter(|peer| !peer.chain.is_empty())
@@ -100,7 +102,7 @@ impl<'a> PeerNames<'a> {
         }
     }
 
-    /// Returns the name of a peer; its address if it has no name, or else the first digits of its fingerprint.
+    /// Returns a peer's name, falling back to its address and then to its short fingerprint.
     pub fn name(&self, peer: &PeerView) -> String {
         let address = peer
             .address
@@ -120,7 +122,7 @@ impl<'a> PeerNames<'a> {
     }
 }
 
-/// Returns this name, with a number if one of the `others` has it.
+/// Returns `name`, with a number appended if one of the `others` already uses it.
 pub fn unused_name<'a>(name: &str, others: impl Iterator<Item = &'a Target>) -> String {
     let taken: BTreeSet<&str> = others.map(|other| other.name.as_str()).collect();
     let mut unused = name.to_owned();
@@ -132,7 +134,7 @@ pub fn unused_name<'a>(name: &str, others: impl Iterator<Item = &'a Target>) -> 
     unused
 }
 
-/// Returns the address of a Work port as users know it: without the port if that is the default.
+/// Formats the address of a Work port for display, omitting the default port.
 pub fn shown_address(address: &SocketAddr) -> String {
     if address.port() == WORK_PORT {
         host_text(address)
@@ -177,7 +179,8 @@ mod tests {
         }
     }
 
-    /// Regression: runs named machines by address or key, while `peerd status` and `peerd pair` use host names.
+    /// Regression: runs named machines by address or key, while `peerd status` and `peerd pair` use
+    /// host names.
     #[test]
     fn peers_are_named_by_host_name_with_the_address_where_two_share_one() {
         let peers = [

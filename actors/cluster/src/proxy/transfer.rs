@@ -1,27 +1,30 @@
-//! The progress of the inputs that a peer has requested, and what is sent next: without a clock, a link or an actor.
+//! Tracks the transfer of a peer's inputs and decides what to send next. This is a pure state
+//! machine, without a clock, a link or an actor.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::Digest;
 
-/// The time between two reports, and before the first one: a quick transfer is not worth a report.
+/// The interval between progress reports. It also delays the first one, so that quick transfers are
+/// not reported.
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// The inputs of a transfer.
 #[derive(Debug)]
 pub enum Input {
-    /// The peer requests blobs, whatever their source will be.
+    /// The peer has requested blobs, whether they will come from this machine or from another peer.
     Asked,
     /// Blobs to be sent from this machine.
     Queue {
-        /// At least one.
+        /// The blobs to send. Must not be empty.
         digests: Vec<Digest>,
         /// The total size of the blobs, unpacked.
         bytes: u64,
     },
-    /// The peer requests large blobs. They wait for the batches before them: only then can this peer get them from another
-    /// one undisturbed, and only then should its patience with other peers begin to run out.
+    /// The peer has requested large blobs. These are deferred until earlier batches are sent, so
+    /// that a fetch from another peer does not compete with them and the timeout for waiting on
+    /// other peers does not start early.
     Large(Vec<Digest>),
     /// A pack was handed to the link.
     PackSent {
@@ -69,7 +72,7 @@ pub struct Transfer {
     sent: u64,
     /// When the last report was made, or when the first blob was requested.
     reported_at: Option<Instant>,
-    /// True if a report was made and the last one is still due.
+    /// Whether progress has been reported, so that a final report is still due.
     reporting: bool,
     stopped: bool,
 }
@@ -144,7 +147,7 @@ impl Transfer {
         {
             self.reported_at = Some(now);
             self.reporting = true;
-            // The blobs handed on last may still be on their way.
+            // Don't report completion yet: the most recent blobs may still be in flight.
             let sent = self.sent.min(self.asked.saturating_sub(1));
             effects.push(Effect::Report {
                 sent,
@@ -153,7 +156,7 @@ impl Transfer {
         }
     }
 
-    /// Sends the last report, if there was one before: nothing is in transit anymore.
+    /// Sends the final report, if any progress was reported before.
     fn last_report(&mut self, effects: &mut Vec<Effect>) {
         if std::mem::take(&mut self.reporting) {
             effects.push(Effect::Report {
@@ -225,7 +228,8 @@ mod tests {
         assert_eq!(transfer.packed(), 12);
     }
 
-    /// Regression: behind a slow link, all peers lost patience while small files were sent, and got the engine from here.
+    /// Regression: behind a slow link, all peers timed out while small files were sent, and got the
+    /// engine from here.
     #[test]
     fn large_blobs_wait_for_the_batches_before_them() {
         let mut transfer = Transfer::default();

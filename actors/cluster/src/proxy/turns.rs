@@ -1,21 +1,25 @@
-//! Workers get their inputs a few at a time, in order of arrival.
+//! Limits how many workers receive their inputs concurrently. Workers are served in order of
+//! arrival.
 //!
-//! They all share this machine's uplink. Served at once, each would be ready only when the last is; served in turn, the
-//! first ones run tests while the others wait. Peers with daemons get large files from one another instead.
+//! All workers share this machine's uplink. If they were served concurrently, none would be ready
+//! before the last; this way, the first ones run tests while the others wait. Peers with daemons
+//! fetch large files from each other instead.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The number of workers that are served at a time. The second keeps the line busy while the first writes to its disk.
+/// How many workers are served concurrently. The second keeps the uplink busy while the first
+/// writes to disk.
 const AT_A_TIME: usize = 2;
-/// A transfer of fewer bytes than this needs no turn.
+/// Transfers smaller than this bypass the queue.
 pub(super) const MIN_BYTES: u64 = 256 << 10;
-/// After this time a worker is still served, but no longer keeps the next one waiting: its own line may be the slow one.
+/// After this long, a worker's transfer continues but stops blocking the queue, since its own
+/// connection may be the bottleneck.
 pub(super) const MAX_TURN: Duration = Duration::from_secs(20);
 
-/// The queue of workers that wait for their inputs.
+/// The queue of workers waiting for their inputs.
 #[derive(Clone)]
 pub struct Turns(Arc<Semaphore>);
 
@@ -36,6 +40,6 @@ impl Turns {
 pub(super) enum Turn {
     NotTaken,
     Waiting,
-    /// Has no permit once its time is over.
+    /// The worker's transfer has started. The permit is released after at most [`MAX_TURN`].
     Taken(Option<OwnedSemaphorePermit>),
 }

@@ -1,5 +1,5 @@
-//! How busy this machine is: the slots that its own user has claimed, the tests of clients from other
-//! machines, and the system's load average.
+//! This machine's load: the slots claimed by local runners, the tests of remote clients, and the
+//! system load average.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,8 @@ use flotilla_net::link::LinkId;
 
 use crate::work::ClientLoad;
 
-/// The claims of this machine's runners; each lasts as long as the runner's link. Owner and guests
-/// together never use more slots than there are.
+/// The slots claimed by local runners. A claim lasts as long as the runner's link. Local and remote
+/// tests together never use more than the available slots.
 #[derive(Debug)]
 pub struct Claims {
     slots: u16,
@@ -17,7 +17,7 @@ pub struct Claims {
 }
 
 impl Claims {
-    /// Creates the claims of a machine with this many slots, none of them claimed.
+    /// Creates an empty set of claims for a machine with `slots` slots.
     pub fn new(slots: u16) -> Self {
         Self {
             slots,
@@ -45,13 +45,14 @@ impl Claims {
         self.by_link.values().sum()
     }
 
-    /// Returns the load with these clients, and with this load average in hundredths.
+    /// Combines the claims with the load from remote clients and the load average (in hundredths).
     pub fn load(&self, clients: ClientLoad, average: Option<u32>) -> Load {
         Load {
             running: clients.running,
             claimed: self.claimed(),
             waiting: clients.clients,
-            // Rounded down to tenths, because every change is sent to other daemons.
+            // Rounded down to tenths to limit traffic, because every change is sent to other
+            // daemons.
             average: average.map(|average| average / 10 * 10),
             draining: clients.draining,
         }

@@ -1,7 +1,7 @@
-//! The Local port: runners and `peerd` commands with this machine's own identity talk to its daemon.
+//! The Local port, which serves runners and `peerd` commands that hold this machine's key.
 //!
-//! [`LocalHandler`] answers each question, mostly by asking another actor. It keeps one thing itself:
-//! the slots that this machine's runners have claimed.
+//! [`LocalHandler`] answers most requests by querying another actor. It also tracks the slots that
+//! local runners have claimed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    Answer, LocalMessage, MAX_TEXT_LENGTH, Overview, PEERS_A_PAGE, PeerView, PortView, Question,
+    Answer, LocalMessage, MAX_TEXT_LENGTH, Overview, PEERS_PER_PAGE, PeerView, PortView, Question,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::wire::Farewell;
-use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage};
+use flotilla_messages::wire::CloseReason;
+use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkUpdate, Listening, SendMessage};
 use flotilla_net::trust::{Command, CommandOutcome, TrustStore};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
@@ -26,56 +26,57 @@ use self::load::Claims;
 use crate::lifecycle::{DaemonEvent, Stop};
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::port::{GetPortView, port_view};
-use crate::registry::{self, GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Unresponsive};
+use crate::registry::{self, GetAnnouncedKey, GetPeers, PeerRegistry, PeerSnapshot, Unresponsive};
 use crate::status::{self, GetActivities, StatusHandler};
 use crate::work::{
-    ClaimPermits, Claimed, ClientLoad, Drain, DrainAndEnd, GetClientLoad, OwnRun, WorkHandler,
+    ClaimPermits, Claimed, ClientLoad, Drain, DrainAndShutDown, GetClientLoad, LocalRunProgress,
+    WorkHandler,
 };
 
 mod load;
 
-/// Facts about a daemon that do not come from its actors.
+/// Information about a daemon that is fixed at startup.
 #[derive(Clone, Debug)]
 pub struct DaemonInfo {
     /// The fingerprint of the daemon's key.
     pub fingerprint: Fingerprint,
     /// When the daemon started, in seconds since 1970.
     pub since: u64,
-    /// Number of tests that the daemon runs at a time.
+    /// Number of tests that the daemon runs concurrently.
     pub slots: u16,
     /// Warnings for the user, each a sentence.
     pub warnings: Vec<String>,
-    /// How well tests of clients are confined; `None` if they are refused.
+    /// The confinement level for clients' tests; `None` if this machine rejects them.
     pub confinement: Option<flotilla_messages::Extent>,
-    /// The name under which other machines see this one.
+    /// The name that other machines display for this one.
     pub name: Option<String>,
 }
 
-/// The sources of a [`LocalHandler`]'s answers.
+/// The actors that a [`LocalHandler`] queries.
 pub struct LocalDependencies {
-    /// The actor that keeps trust.
+    /// The trust store.
     pub trust: Addr<TrustStore>,
-    /// The actor that knows all peers.
+    /// The peer registry.
     pub registry: Addr<PeerRegistry>,
-    /// The actor of the Status port, with the links to other daemons.
+    /// The Status port's handler, which owns the links to other daemons.
     pub status: Addr<StatusHandler>,
-    /// The actor of the Work port, with the clients from other machines.
+    /// The Work port's handler, which serves remote clients.
     pub work: Addr<WorkHandler>,
     /// The actor that pairs this machine with others.
     pub pairing: Addr<Pairing>,
 }
 
-/// Asks for the daemon's view of itself and of all peers.
+/// Requests the status of the daemon and of all its peers.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "(Overview, Vec<PeerView>)")]
 pub struct GetStatus;
 
-/// The actor that answers clients with this machine's own identity. Its listeners admit no other key.
+/// The actor that serves local clients. Its listeners accept only this machine's key.
 pub struct LocalHandler {
     info: DaemonInfo,
     dependencies: LocalDependencies,
     claims: Claims,
-    /// As last reported by the Work port.
+    /// The load from remote clients, as last reported by the Work port.
     client_load: ClientLoad,
     links: BTreeMap<LinkId, LocalClient>,
     /// The unix socket, then TCP if that was requested. Empty once the actor is stopping.
@@ -85,19 +86,19 @@ pub struct LocalHandler {
 
 struct LocalClient {
     link: Addr<Link<LocalMessage>>,
-    /// A snapshot of the peers, taken when the client requested the first page. Pages from different moments would not
-    /// fit together.
+    /// A snapshot of the peers, taken when the client requested the first page, so that all pages
+    /// are consistent.
     peers: Vec<PeerView>,
 }
 
 /// An answer that may have to wait for other actors.
-type Answering = ResponseActFuture<LocalHandler, Answer>;
+type AnswerFuture = ResponseActFuture<LocalHandler, Answer>;
 
 /// The interval at which this machine's load is sent to other daemons, if it has changed.
 const LOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 impl LocalHandler {
-    /// Creates the actor of these listeners.
+    /// Creates the handler for the given listeners.
     pub fn new(
         listening: Vec<Listening>,
         info: DaemonInfo,
@@ -123,8 +124,8 @@ impl LocalHandler {
         }
     }
 
-    /// Tells the Work port which slots are claimed, and other daemons how busy this machine is. Both
-    /// ignore what has not changed.
+    /// Reports the claimed slots to the Work port, and this machine's load to other daemons. Both
+    /// recipients ignore unchanged values.
     fn publish_load(&self) {
         self.dependencies
             .work
@@ -135,7 +136,7 @@ impl LocalHandler {
             .do_send(status::Input::OwnLoad(load));
     }
 
-    fn answer(&mut self, link: LinkId, question: Question) -> Answering {
+    fn answer(&mut self, link: LinkId, question: Question) -> AnswerFuture {
         let LocalDependencies {
             registry,
             status,
@@ -148,38 +149,38 @@ impl LocalHandler {
                 self.ask_status()
                     .map(|(own, _), _, _| Answer::Overview(Box::new(own))),
             ),
-            Question::Activities => when_answered(status.send(GetActivities), |activities| {
+            Question::Activities => map_reply(status.send(GetActivities), |activities| {
                 Answer::Activities(Box::new(activities))
             }),
             Question::Peers { after: None } => self.first_page(link),
-            Question::Peers { after } => at_once(self.page(link, after)),
+            Question::Peers { after } => immediate(self.page(link, after)),
 
             Question::Approve { key } => self.ask_trust(Command::Approve(key)),
             Question::ApproveKnown { key } => self.approve_known(key),
             Question::Revoke { key } => self.ask_trust(Command::Revoke(key)),
             Question::Pair { with } => {
-                when_answered(pairing.send(BeginPairing { client: link, with }), |begun| {
+                map_reply(pairing.send(BeginPairing { client: link, with }), |begun| {
                     begun.map_or_else(refused, |()| Answer::Done)
                 })
             }
             Question::PairingNews { after } => {
                 let after = usize::try_from(after).unwrap_or(usize::MAX);
-                when_answered(pairing.send(GetPairingEvents { after }), Answer::Pairing)
+                map_reply(pairing.send(GetPairingEvents { after }), Answer::Pairing)
             }
             Question::CodesCompared { attempt, same } => {
                 pairing.do_send(CodesCompared { attempt, same });
-                at_once(Answer::Done)
+                immediate(Answer::Done)
             }
 
             Question::InformProgress(progress) => {
-                work.do_send(OwnRun(link, Some(progress)));
-                at_once(Answer::Done)
+                work.do_send(LocalRunProgress(link, Some(progress)));
+                immediate(Answer::Done)
             }
             Question::Unresponsive { peer, reason } => {
                 let reason = untrusted_text(reason, SHORT);
                 log::info!(target: "local", "a runner reports that {peer} is not responding: {reason}");
                 registry.do_send(Unresponsive(peer));
-                at_once(Answer::Done)
+                immediate(Answer::Done)
             }
             Question::InformService { peer, refusal } => {
                 let refusal = refusal.map(|reason| untrusted_text(reason, MAX_TEXT_LENGTH));
@@ -188,38 +189,38 @@ impl LocalHandler {
                     time: unix_seconds(),
                     refusal,
                 });
-                at_once(Answer::Done)
+                immediate(Answer::Done)
             }
             Question::UpdatePerformance { peer, permille } => {
                 registry.do_send(registry::Input::Performance {
                     key: peer,
                     permille,
                 });
-                at_once(Answer::Done)
+                immediate(Answer::Done)
             }
 
             Question::ClaimSlots { slots } => {
                 let granted = self.claims.claim(link, slots);
                 self.publish_load();
-                at_once(Answer::Slots {
+                immediate(Answer::Slots {
                     granted,
                     of: self.info.slots,
                 })
             }
             Question::ClaimPermits { tests } => {
-                when_answered(work.send(ClaimPermits(link, tests)), Answer::Permits)
+                map_reply(work.send(ClaimPermits(link, tests)), Answer::Permits)
             }
 
-            Question::Drain { on } => when_answered(work.send(Drain(on)), |done| {
+            Question::Drain { on } => map_reply(work.send(Drain(on)), |done| {
                 if done {
                     Answer::Done
                 } else {
-                    refused(Farewell::ShuttingDown)
+                    refused(CloseReason::ShuttingDown)
                 }
             }),
             Question::DrainAndShutdown => {
                 log::info!(target: "local", "shutdown requested");
-                when_answered(work.send(DrainAndEnd), |limit| match limit {
+                map_reply(work.send(DrainAndShutDown), |limit| match limit {
                     Some(limit) => Answer::Draining {
                         seconds: limit.as_secs().try_into().unwrap_or(u32::MAX),
                     },
@@ -227,20 +228,20 @@ impl LocalHandler {
                 })
             }
             Question::ServePage => {
-                self.watch.send(DaemonEvent::PageWanted);
-                at_once(Answer::Done)
+                self.watch.send(DaemonEvent::PageRequested);
+                immediate(Answer::Done)
             }
             Question::Shutdown => {
                 log::info!(target: "local", "shutdown requested");
-                // The answer still goes out: the daemon stops this actor last.
+                // The answer is still sent, because the daemon stops this actor last.
                 self.watch.send(DaemonEvent::Asked);
-                at_once(Answer::Done)
+                immediate(Answer::Done)
             }
         }
     }
 
-    fn ask_trust(&self, command: Command) -> Answering {
-        when_answered(
+    fn ask_trust(&self, command: Command) -> AnswerFuture {
+        map_reply(
             self.dependencies.trust.send(command),
             |outcome| match outcome {
                 Ok(CommandOutcome {
@@ -248,7 +249,7 @@ impl LocalHandler {
                     key,
                     mut follows,
                 }) => {
-                    follows.truncate(PEERS_A_PAGE);
+                    follows.truncate(PEERS_PER_PAGE);
                     Answer::Trust {
                         changed,
                         key,
@@ -260,10 +261,10 @@ impl LocalHandler {
         )
     }
 
-    /// Approves a key that is known, or that its machine has announced: the fingerprint that a person has given decides
-    /// which key it is.
-    fn approve_known(&self, name: Fingerprint) -> Answering {
-        let heard = self.dependencies.registry.send(GetHeardKey(name));
+    /// Approves the key with the fingerprint that the user specified. The key must be known to the
+    /// trust store or have been announced through discovery.
+    fn approve_known(&self, name: Fingerprint) -> AnswerFuture {
+        let heard = self.dependencies.registry.send(GetAnnouncedKey(name));
         Box::pin(wrap_future(heard).then(move |heard, this: &mut Self, _| {
             let heard = heard.ok().flatten();
             this.ask_trust(heard.map_or(Command::ApproveKnown(name), Command::Approve))
@@ -281,7 +282,7 @@ impl LocalHandler {
         let work_port = work.send(GetPortView);
         let status_port = status.send(GetPortView);
         let clients = work.send(GetClientLoad);
-        // Actors that have ended during a shutdown leave their parts empty.
+        // During shutdown some actors may have stopped already; their parts are left empty.
         let asked = async move {
             let ports = [
                 work_port.await.unwrap_or_default(),
@@ -302,7 +303,7 @@ impl LocalHandler {
     }
 
     /// Takes a snapshot of the peers for this client, and returns its first page.
-    fn first_page(&self, link: LinkId) -> Answering {
+    fn first_page(&self, link: LinkId) -> AnswerFuture {
         let snapshot = wrap_future::<_, Self>(self.dependencies.registry.send(GetPeers));
         Box::pin(snapshot.map(move |snapshot, this, _| {
             if let Some(client) = this.links.get_mut(&link) {
@@ -319,8 +320,8 @@ impl LocalHandler {
             .map_or(&[][..], |client| &client.peers);
         let rest = &peers[peers.partition_point(|peer| Some(peer.fingerprint) <= after)..];
         Answer::Peers {
-            page: rest.iter().take(PEERS_A_PAGE).cloned().collect(),
-            more: rest.len() > PEERS_A_PAGE,
+            page: rest.iter().take(PEERS_PER_PAGE).cloned().collect(),
+            more: rest.len() > PEERS_PER_PAGE,
         }
     }
 
@@ -336,7 +337,7 @@ impl LocalHandler {
         let tcp = listening.next().map(|it| port_view("Local TCP", it));
         let ports = [socket, work, status, tcp];
         let mut warnings = self.info.warnings.clone();
-        warnings.extend(shown.standings.unsaved_reason);
+        warnings.extend(shown.trust_snapshot.unsaved_reason);
         warnings.extend(shown.warnings);
         Overview {
             fingerprint: self.info.fingerprint,
@@ -348,8 +349,8 @@ impl LocalHandler {
             load: self.claims.load(clients, load::average()),
             ports: ports.into_iter().flatten().collect(),
             discovery: shown.heard,
-            statement: shown.standings.statement,
-            trusted: u32::try_from(shown.standings.trusted).unwrap_or(u32::MAX),
+            statement: shown.trust_snapshot.statement,
+            trusted: u32::try_from(shown.trust_snapshot.trusted).unwrap_or(u32::MAX),
             warnings,
             confinement: self.info.confinement,
             name: self.info.name.clone(),
@@ -363,19 +364,19 @@ fn refused(reason: impl ToString) -> Answer {
     }
 }
 
-fn at_once(answer: Answer) -> Answering {
+fn immediate(answer: Answer) -> AnswerFuture {
     Box::pin(ready(answer))
 }
 
 /// Turns the reply of another actor into an answer. An actor fails to reply only during a shutdown.
-fn when_answered<T: 'static>(
+fn map_reply<T: 'static>(
     request: impl Future<Output = Result<T, MailboxError>> + 'static,
     answer: fn(T) -> Answer,
-) -> Answering {
+) -> AnswerFuture {
     Box::pin(wrap_future(async move {
         request
             .await
-            .map_or_else(|_| refused(Farewell::ShuttingDown), answer)
+            .map_or_else(|_| refused(CloseReason::ShuttingDown), answer)
     }))
 }
 
@@ -388,12 +389,12 @@ impl Actor for LocalHandler {
     }
 }
 
-impl Handler<LinkNews<LocalMessage>> for LocalHandler {
+impl Handler<LinkUpdate<LocalMessage>> for LocalHandler {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, news: LinkNews<LocalMessage>, _: &mut Self::Context) -> Self::Result {
-        let link = news.link;
-        match news.what {
+    fn handle(&mut self, update: LinkUpdate<LocalMessage>, _: &mut Self::Context) -> Self::Result {
+        let link = update.link;
+        match update.what {
             LinkEvent::Up(up) => {
                 self.links.insert(
                     link,
@@ -420,7 +421,7 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
                 self.dependencies
                     .work
                     .do_send(ClaimPermits(link, Vec::new()));
-                self.dependencies.work.do_send(OwnRun(link, None));
+                self.dependencies.work.do_send(LocalRunProgress(link, None));
                 if self.claims.release(link) {
                     self.publish_load();
                 }

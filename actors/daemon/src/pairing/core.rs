@@ -1,11 +1,12 @@
-//! Pairs this machine with others: a state machine without clock, socket or actor.
+//! The pairing protocol, as a pure state machine (no clock, sockets or actors).
 //!
 //! ```text
 //!  dial or accept ──Up──▶ Commit ⇄ Reveal ──▶ Compare: people look at both screens ──▶ Answer ⇄ ──▶ Approve
 //! ```
 //!
-//! The messages are described at [`flotilla_messages::pairing`]. There is one attempt at a time. Both machines may dial;
-//! a machine that is busy with another attempt closes the link. It is dialled again after a random pause.
+//! See [`flotilla_messages::pairing`] for the messages. Only one attempt runs at a time. Either
+//! machine may dial. A machine that is busy with another attempt closes the link, and is dialled
+//! again after a random delay.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -14,42 +15,42 @@ use std::time::{Duration, Instant};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::pairing::{Commitment, Nonce, PairingCode, PairingMessage};
 use flotilla_messages::port::local::{PairWith, PairedMachine, PairingEvent};
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::host_text;
 use flotilla_net::link::{End, LinkId};
 
-/// How long people may take to compare the codes, and then to confirm them.
-pub const COMPARISON: Duration = Duration::from_secs(120);
+/// How long users have to compare the codes, and again to confirm them.
+pub const COMPARISON_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Maximum time from the link's start to the code.
-const EXCHANGE: Duration = Duration::from_secs(5);
-/// The longest pause between two dials.
-const MAX_PAUSE: Duration = Duration::from_millis(1500);
+/// The timeout from establishing the link to displaying the code.
+const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum delay between two dials.
+const MAX_DIAL_DELAY: Duration = Duration::from_millis(1500);
 
-/// An input of the core.
+/// An input to [`PairingCore`].
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A person wants to pair this machine.
+    /// The user started pairing.
     Begin {
         /// Random bytes, from which all nonces are derived.
         seed: [u8; 32],
-        /// The machine to pair with; `None`: all that want to.
+        /// The machine to pair with; `None` for any machine that is pairing.
         with: Option<PairWith>,
     },
-    /// That person has left.
+    /// The user stopped pairing.
     End,
-    /// The machines that want to be paired and are not trusted here. Comes several times a second.
+    /// The untrusted machines that are waiting to pair. Sent several times a second.
     Candidates(Vec<Candidate>),
-    /// A link for pairing is up.
+    /// A pairing link was established.
     Up {
         /// The link.
         link: LinkId,
         /// The other machine.
-        caller: Caller,
+        caller: RemoteMachine,
     },
     /// A message was received.
     Message {
-        /// The link that it came over.
+        /// The link that it arrived on.
         link: LinkId,
         /// The message.
         message: PairingMessage,
@@ -61,34 +62,34 @@ pub enum Input {
         /// How it ended.
         end: End,
     },
-    /// A person has compared the codes of this attempt.
+    /// The user compared the codes of an attempt.
     Compared {
         /// The number of the attempt.
         attempt: u32,
-        /// Whether they are equal.
+        /// Whether the codes match.
         same: bool,
     },
     /// The trust store has answered [`Effect::Approve`].
     Approved {
-        /// Why the key is not approved, as text for users; `None` if it is.
+        /// A user-facing error message; `None` if the key was approved.
         refusal: Option<String>,
     },
 }
 
 /// The machine at the other end of a link.
 #[derive(Clone, Debug)]
-pub struct Caller {
-    /// The public key, which the link has proved.
+pub struct RemoteMachine {
+    /// The public key, authenticated by the link's handshake.
     pub key: [u8; 32],
     /// The fingerprint of that key.
     pub fingerprint: Fingerprint,
-    /// The other end of the link.
+    /// The remote address of the link.
     pub address: SocketAddr,
-    /// What it calls itself.
+    /// The machine's self-reported name.
     pub name: Option<String>,
 }
 
-/// The pairing of one machine.
+/// The pairing state of this machine.
 #[derive(Debug)]
 pub struct PairingCore {
     own: Fingerprint,
@@ -96,13 +97,14 @@ pub struct PairingCore {
     /// The number of the last dial.
     dials: u64,
     /// The machine that is being dialled, until the link is up.
-    dialling: Option<Aim>,
+    dialling: Option<DialTarget>,
     next_dial: Instant,
     session: Option<PairingSession>,
 }
 
 impl PairingCore {
-    /// Creates the core of the machine with this key. `random` only spreads dials in time.
+    /// Creates the core for the machine with key `own`. `random` is used only to add jitter to
+    /// dials.
     pub fn new(own: Fingerprint, now: Instant, random: fastrand::Rng) -> Self {
         Self {
             own,
@@ -114,14 +116,14 @@ impl PairingCore {
         }
     }
 
-    /// Whether a person is pairing this machine now.
+    /// Whether pairing is in progress.
     pub fn is_active(&self) -> bool {
         self.session
             .as_ref()
             .is_some_and(|session| !session.is_over)
     }
 
-    /// Returns the events since [`Input::Begin`], without the first `after`.
+    /// Returns the events since [`Input::Begin`], skipping the first `after`.
     pub fn events(&self, after: usize) -> &[PairingEvent] {
         self.session
             .as_ref()
@@ -129,13 +131,14 @@ impl PairingCore {
             .unwrap_or_default()
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which to
+    /// perform them.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match (input, &mut self.session) {
             (Input::Up { link, caller }, _) => self.up(now, link, caller, effects),
             (Input::Begin { seed, with }, _) => {
                 self.session = Some(PairingSession::new(now, seed, with));
-                // The result of a dial from an earlier session must not count.
+                // Ignore the result of any dial that is left over from an earlier session.
                 self.dials += 1;
                 self.dialling = None;
                 self.next_dial = now + self.pause();
@@ -151,9 +154,9 @@ impl PairingCore {
             }
             (Input::Ended { link, end }, Some(session)) => {
                 if link == LinkId::Dialled(self.dials)
-                    && let Some(aim) = self.dialling.take()
+                    && let Some(target) = self.dialling.take()
                 {
-                    session.dial_failed(&aim, &end);
+                    session.dial_failed(&target, &end);
                 } else {
                     session.link_ended(link, &end);
                 }
@@ -163,15 +166,15 @@ impl PairingCore {
             }
             (Input::Approved { refusal }, Some(session)) => session.approved(now, refusal),
         }
-        self.do_what_is_due(now, effects);
+        self.handle_deadlines(now, effects);
     }
 
-    fn up(&mut self, now: Instant, link: LinkId, caller: Caller, effects: &mut Vec<Effect>) {
+    fn up(&mut self, now: Instant, link: LinkId, caller: RemoteMachine, effects: &mut Vec<Effect>) {
         let dialled = link == LinkId::Dialled(self.dials);
         if dialled {
             self.dialling = None;
         }
-        let Caller {
+        let RemoteMachine {
             key,
             fingerprint,
             address,
@@ -184,7 +187,7 @@ impl PairingCore {
         };
         let reason = match self.session.as_mut().filter(|session| !session.is_over) {
             None => "`peerd pair` is not running there".into(),
-            Some(session) if session.is_busy() => Farewell::BusyPairing,
+            Some(session) if session.is_busy() => CloseReason::BusyPairing,
             Some(session) if fingerprint == self.own => {
                 session.report(&machine, "that is this machine");
                 "this is the same machine".into()
@@ -210,7 +213,7 @@ impl PairingCore {
                     code: None,
                     confirmed_here: false,
                     confirmed_there: false,
-                    until: now + EXCHANGE,
+                    until: now + EXCHANGE_TIMEOUT,
                 });
                 return;
             }
@@ -219,7 +222,7 @@ impl PairingCore {
         effects.push(Effect::Close { link, reason });
     }
 
-    fn do_what_is_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn handle_deadlines(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let pause = self.pause();
         let Some(session) = self.session.as_mut().filter(|session| !session.is_over) else {
             return;
@@ -236,45 +239,46 @@ impl PairingCore {
         } else if let Some(reason) = session.end(now) {
             session.is_over = true;
             session.events.push(PairingEvent::Over { reason });
-        } else if session.trust_spreads(now) {
+        } else if session.is_propagating(now) {
             self.next_dial = now + pause;
         } else if now >= self.next_dial
             && self.dialling.is_none()
-            && let Some(aim) = session.aim(self.dials)
+            && let Some(target) = session.target(self.dials)
         {
             self.dials += 1;
             let number = self.dials;
-            let address = aim.address;
-            let expected = aim.machine.key;
+            let address = target.address;
+            let expected = target.machine.key;
             effects.push(Effect::Connect {
                 number,
                 address,
                 expected,
             });
-            self.dialling = Some(aim);
+            self.dialling = Some(target);
             self.next_dial = now + pause;
         }
     }
 
-    /// Returns a random pause, so that two machines do not keep dialling each other at the same time.
+    /// Returns a random delay, so that two machines do not keep dialling each other simultaneously.
     fn pause(&mut self) -> Duration {
-        MAX_PAUSE.mul_f64(self.random.f64())
+        MAX_DIAL_DELAY.mul_f64(self.random.f64())
     }
 }
 
 /// An action for the actor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Dial a link for pairing; its id is [`LinkId::Dialled`] with this number.
+    /// Dial a pairing link. Its id is [`LinkId::Dialled`] with this number.
     Connect {
         /// The number of the link.
         number: u64,
         /// The address to dial.
         address: SocketAddr,
-        /// The key that must answer, if it is known.
+        /// The key that the remote machine must present, if known.
         expected: Option<Fingerprint>,
     },
-    /// Let the machine at the other end send the messages of one attempt, although it is not trusted.
+    /// Allow the remote machine to send the messages for one attempt, even though it is not
+    /// trusted.
     Allow(LinkId),
     /// Send a message.
     Send {
@@ -287,24 +291,25 @@ pub enum Effect {
     Close {
         /// The link.
         link: LinkId,
-        /// The reason, shown to people at the other end.
-        reason: Farewell,
+        /// The reason, shown to the user on the remote machine.
+        reason: CloseReason,
     },
     /// Trust this public key; answered by [`Input::Approved`].
     Approve([u8; 32]),
-    /// The Status port of this key is at this address, which discovery may never learn.
+    /// Record the address of this key's Status port, since discovery may never find it.
     Located(Fingerprint, SocketAddr),
 }
 
-/// Maximum number of attempts that fail after the nonces were revealed; then pairing ends. Each is one guess at the code
-/// for a machine in the middle.
+/// Pairing stops after this many attempts have failed with the nonces already revealed. Each such
+/// attempt gives a man-in-the-middle one guess at the code.
 pub const MAX_FAILURES: u32 = 5;
 
-/// Pairing ends if no machine is paired for this long.
-const PATIENCE: Duration = Duration::from_secs(300);
-/// The pause after two machines were paired: each of them may soon trust further ones through the other.
-const SPREAD: Duration = Duration::from_secs(3);
-/// Maximum number of machines that are listed.
+/// Pairing stops if no machine is paired for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long to wait after a successful pairing, since each machine may come to trust others through
+/// its new peer.
+const PROPAGATION_DELAY: Duration = Duration::from_secs(3);
+/// Maximum number of candidates shown to the user.
 const MAX_LISTED: usize = 16;
 
 /// A machine that runs `peerd pair`, found by discovery.
@@ -312,7 +317,7 @@ const MAX_LISTED: usize = 16;
 pub struct Candidate {
     /// The key that the machine announces.
     pub key: Fingerprint,
-    /// What the machine calls itself.
+    /// The machine's self-reported name.
     pub name: Option<String>,
     /// The addresses of its Status port, the most likely one first.
     pub addresses: Vec<SocketAddr>,
@@ -320,7 +325,7 @@ pub struct Candidate {
 
 /// An address to dial, and the machine expected there.
 #[derive(Debug)]
-struct Aim {
+struct DialTarget {
     address: SocketAddr,
     machine: PairedMachine,
 }
@@ -336,18 +341,18 @@ struct PairingAttempt {
     nonce: Nonce,
     commitment: Option<Commitment>,
     code: Option<PairingCode>,
-    /// A person has confirmed the code here.
+    /// Whether the local user has confirmed the code.
     confirmed_here: bool,
-    /// A person has confirmed the code at the other machine.
+    /// Whether the remote user has confirmed the code.
     confirmed_there: bool,
     until: Instant,
 }
 
-/// The state from the start of `peerd pair` to its end.
+/// The state of one `peerd pair` invocation.
 #[derive(Debug)]
 struct PairingSession {
     seed: [u8; 32],
-    /// The machine to pair with; `None`: all that want to.
+    /// The machine to pair with; `None` for any machine that is pairing.
     with: Option<PairWith>,
     candidates: Vec<Candidate>,
     attempt: Option<PairingAttempt>,
@@ -357,13 +362,13 @@ struct PairingSession {
     failures: u32,
     /// The machine whose key is being approved.
     approving: Option<PairedMachine>,
-    /// Machines that a person does not want to pair, here or there.
+    /// Machines for which either user rejected the code.
     declined: BTreeSet<Fingerprint>,
     /// When the last machine was paired.
     paired: Option<Instant>,
-    /// When pairing ends if no machine is paired before.
+    /// The deadline for the next successful pairing.
     until: Instant,
-    /// The reasons that were reported, each with the address of the machine.
+    /// The failures already reported, as (address, reason) pairs.
     reported: BTreeSet<(String, String)>,
     events: Vec<PairingEvent>,
     is_over: bool,
@@ -381,19 +386,19 @@ impl PairingSession {
             approving: None,
             declined: BTreeSet::new(),
             paired: None,
-            until: now + PATIENCE,
+            until: now + IDLE_TIMEOUT,
             reported: BTreeSet::new(),
             events: Vec::new(),
             is_over: false,
         }
     }
 
-    /// Whether an attempt is under way, so that every other machine has to wait.
+    /// Whether an attempt is in progress, so that other machines have to wait.
     fn is_busy(&self) -> bool {
         self.attempt.is_some() || self.approving.is_some()
     }
 
-    /// Whether this machine may be paired. `dialled` is true if this end chose the address.
+    /// Whether to pair with the given machine. `dialled` is true if this side opened the link.
     fn wants(&self, key: &Fingerprint, address: &SocketAddr, dialled: bool) -> bool {
         let chosen = match self.with {
             None => true,
@@ -403,7 +408,8 @@ impl PairingSession {
         chosen && !self.declined.contains(key)
     }
 
-    /// Takes the list of machines that want to be paired. Several of them are reported, since a person may have to choose.
+    /// Updates the candidates. If there are several, reports them, since the user may have to
+    /// choose.
     fn list(&mut self, candidates: Vec<Candidate>) {
         let keys = |list: &[Candidate]| {
             list.iter()
@@ -431,15 +437,16 @@ impl PairingSession {
             .collect()
     }
 
-    /// Returns whom to dial next. `turn` is the number of the dial: machines, and then their addresses, take turns.
-    fn aim(&self, turn: u64) -> Option<Aim> {
+    /// Returns the next target to dial. `turn` is the dial's number, which is used to rotate
+    /// through the machines and then through their addresses.
+    fn target(&self, turn: u64) -> Option<DialTarget> {
         if let Some(PairWith::Address(address)) = self.with {
             let machine = PairedMachine {
                 key: None,
                 name: None,
                 address: host_text(&address),
             };
-            return Some(Aim { address, machine });
+            return Some(DialTarget { address, machine });
         }
         let eligible = self.eligible();
         let turn = usize::try_from(turn).unwrap_or_default();
@@ -448,13 +455,14 @@ impl PairingSession {
         let address = candidate
             .addresses
             .get(round.checked_rem(candidate.addresses.len())?)?;
-        Some(Aim {
+        Some(DialTarget {
             address: *address,
             machine: candidate.machine(),
         })
     }
 
-    /// Returns `Some` if pairing is over, with the reason for people; `Some(None)` if everybody is paired.
+    /// Returns `Some` if pairing is over: `Some(None)` on success, otherwise with a user-facing
+    /// reason.
     fn end(&self, now: Instant) -> Option<Option<String>> {
         if self.failures >= MAX_FAILURES {
             let reason =
@@ -464,28 +472,29 @@ impl PairingSession {
         let nobody_else = self.with.is_some() || self.eligible().is_empty();
         match self.paired {
             Some(_) if self.with.is_some() => Some(None),
-            Some(paired) if now >= paired + SPREAD && nobody_else => Some(None),
+            Some(paired) if now >= paired + PROPAGATION_DELAY && nobody_else => Some(None),
             None if nobody_else && !self.declined.is_empty() => {
                 Some(Some("no machine was paired".to_owned()))
             }
             _ if now >= self.until => Some(Some(format!(
                 "no machine was paired for {} minutes",
-                PATIENCE.as_secs() / 60
+                IDLE_TIMEOUT.as_secs() / 60
             ))),
             _ => None,
         }
     }
 
-    /// Whether machines that were just paired may still learn whom else they trust.
-    fn trust_spreads(&self, now: Instant) -> bool {
-        self.paired.is_some_and(|paired| now < paired + SPREAD)
+    /// Whether transitive trust may still be propagating after the last pairing.
+    fn is_propagating(&self, now: Instant) -> bool {
+        self.paired
+            .is_some_and(|paired| now < paired + PROPAGATION_DELAY)
     }
 
-    /// Handles a message of the machine that is being paired. `own` is this machine's key.
+    /// Handles a message from the machine that is being paired. `own` is this machine's key.
     ///
-    /// The two machines compute the code from both nonces. A machine in the middle could choose its
-    /// nonce so that the codes on both screens agree if it knew the other nonce first. So each machine
-    /// commits to its nonce, and reveals it only after the other has committed.
+    /// Both machines derive the code from the two nonces. A man-in-the-middle that knew the other
+    /// nonce in advance could choose its own so that the codes on both screens match. Each machine
+    /// therefore commits to its nonce, and reveals it only after the other has committed.
     fn message(
         &mut self,
         now: Instant,
@@ -497,7 +506,8 @@ impl PairingSession {
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.link == link) else {
             return;
         };
-        // The commitment and the code say how far the attempt is. A message at any other time ends it.
+        // The commitment and the code identify the attempt's stage. A message that does not fit the
+        // stage aborts it.
         match (message, attempt.commitment, attempt.code) {
             (PairingMessage::Commit(commitment), None, None) => {
                 attempt.commitment = Some(commitment);
@@ -505,8 +515,9 @@ impl PairingSession {
                     link,
                     message: PairingMessage::Reveal(attempt.nonce),
                 });
-                // The other machine now learns the code, and may break off to get another one. So the attempt
-                // counts as a failed guess from here on, until both people have confirmed it.
+                // The other machine now learns the code, and could abort in order to get a
+                // different one. So the attempt is counted as a failed guess until both users have
+                // confirmed it.
                 self.failures += 1;
             }
             (PairingMessage::Reveal(nonce), Some(commitment), None)
@@ -514,7 +525,7 @@ impl PairingSession {
             {
                 let code = PairingCode::new((&own, &attempt.nonce), (&attempt.fingerprint, &nonce));
                 attempt.code = Some(code);
-                attempt.until = now + COMPARISON;
+                attempt.until = now + COMPARISON_TIMEOUT;
                 self.events.push(PairingEvent::Compare {
                     attempt: attempt.number,
                     machine: attempt.machine.clone(),
@@ -532,7 +543,7 @@ impl PairingSession {
         }
     }
 
-    /// Handles a person's answer, which counts only for the code that is shown.
+    /// Handles the user's answer, which applies only to the code currently displayed.
     fn compared(&mut self, now: Instant, number: u32, same: bool, effects: &mut Vec<Effect>) {
         let Some(attempt) = &mut self.attempt else {
             return;
@@ -541,7 +552,7 @@ impl PairingSession {
             return;
         }
         attempt.confirmed_here = same;
-        attempt.until = now + COMPARISON;
+        attempt.until = now + COMPARISON_TIMEOUT;
         effects.push(Effect::Send {
             link: attempt.link,
             message: PairingMessage::Answer(same),
@@ -553,15 +564,15 @@ impl PairingSession {
         }
     }
 
-    fn dial_failed(&mut self, aim: &Aim, end: &End) {
+    fn dial_failed(&mut self, target: &DialTarget, end: &End) {
         let mut reason = end.to_string();
         if end.is_no_answer() {
             reason += &format!(
                 "; a firewall may be blocking TCP port {} there",
-                aim.address.port()
+                target.address.port()
             );
         }
-        self.report(&aim.machine, &reason);
+        self.report(&target.machine, &reason);
     }
 
     fn link_ended(&mut self, link: LinkId, end: &End) {
@@ -569,8 +580,8 @@ impl PairingSession {
             return;
         };
         match end {
-            // The machine is dialled again soon.
-            End::ByeByPeer(Farewell::BusyPairing) if attempt.code.is_none() => {
+            // A busy machine is dialled again soon, so this is not reported as a failure.
+            End::ByeByPeer(CloseReason::BusyPairing) if attempt.code.is_none() => {
                 self.attempt = None;
             }
             End::ByeByPeer(reason) => self.failed(&reason.to_string()),
@@ -578,7 +589,7 @@ impl PairingSession {
         }
     }
 
-    /// Reports why a machine is not paired yet, once.
+    /// Reports why a machine could not be paired, unless the same reason was already reported.
     fn report(&mut self, machine: &PairedMachine, reason: &str) {
         if self
             .reported
@@ -618,7 +629,7 @@ impl PairingSession {
         }
     }
 
-    /// Ends the current attempt. The other machine is not tried again if a person has `declined`.
+    /// Aborts the current attempt. If a user `declined`, the other machine is not retried.
     fn give_up(&mut self, reason: &str, declined: bool, effects: &mut Vec<Effect>) {
         let Some(attempt) = &self.attempt else { return };
         if declined {
@@ -631,7 +642,7 @@ impl PairingSession {
         self.failed(reason);
     }
 
-    /// Approves the other machine once a person at each of the two has confirmed the code.
+    /// Approves the other machine once both users have confirmed the code.
     fn approve_if_confirmed(&mut self, effects: &mut Vec<Effect>) {
         let confirmed =
             |attempt: &mut PairingAttempt| attempt.confirmed_here && attempt.confirmed_there;
@@ -650,7 +661,7 @@ impl PairingSession {
         self.approving = Some(attempt.machine);
     }
 
-    /// Notes that the key of the other machine is approved, or why it is not.
+    /// Records the result of approving the other machine's key.
     fn approved(&mut self, now: Instant, refusal: Option<String>) {
         let Some(machine) = self.approving.take() else {
             return;
@@ -658,7 +669,7 @@ impl PairingSession {
         match refusal {
             None => {
                 self.paired = Some(now);
-                self.until = now + PATIENCE;
+                self.until = now + IDLE_TIMEOUT;
                 self.events.push(PairingEvent::Paired { machine });
             }
             Some(reason) => self.events.push(PairingEvent::Failed {

@@ -1,4 +1,4 @@
-//! Pairing: people make two machines trust each other by comparing a code.
+//! Pairing: users establish mutual trust between two machines by comparing a code.
 //!
 //! ```text
 //!  peerd pair ──Local port──▶ LocalHandler ──BeginPairing, CodesCompared──▶ Pairing ──Approve──▶ TrustStore
@@ -7,8 +7,9 @@
 //!  links for pairing, dialled ◀──────────────────────────────────────────────┘
 //! ```
 //!
-//! Invariants: without a running `peerd pair`, no link for pairing stays open. A nonce is revealed only to a machine
-//! that has committed to its own. A key is approved only after people at both machines have confirmed the code.
+//! Invariants: pairing links stay open only while `peerd pair` is running. A nonce is revealed only
+//! to a machine that has committed to its own. A key is approved only after the users of both
+//! machines have confirmed the code.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,16 +17,16 @@ use std::time::{Duration, Instant};
 use actix::fut::wrap_future;
 use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::{PEERS_A_PAGE, PairWith, PairingEvent};
+use flotilla_messages::port::local::{PEERS_PER_PAGE, PairWith, PairingEvent};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_messages::wire::Farewell;
-use flotilla_net::link::{AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SendMessage};
+use flotilla_messages::wire::CloseReason;
+use flotilla_net::link::{AllowMessages, Close, Link, LinkEvent, LinkId, LinkUpdate, SendMessage};
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::{Command, TrustStore};
 use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
 
-use self::core::{COMPARISON, Caller, Candidate, Effect, Input, PairingCore};
+use self::core::{COMPARISON_TIMEOUT, Candidate, Effect, Input, PairingCore, RemoteMachine};
 use crate::lifecycle::DaemonEvent;
 use crate::port::Port;
 use crate::registry::{self, GetPairingPeers, PeerRegistry};
@@ -34,22 +35,22 @@ mod core;
 #[cfg(test)]
 mod simulation;
 
-/// How often the machines that wait to be paired are looked up.
-const LOOK: Duration = Duration::from_millis(250);
-/// The messages that a machine may send after Hello: commitment, nonce and answer.
-const MESSAGES: u8 = 3;
+/// How often to poll the registry for machines that are waiting to pair.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The number of messages that a machine may send after Hello: commitment, nonce and answer.
+const MESSAGES_PER_ATTEMPT: u8 = 3;
 
 /// The actor that pairs this machine with others. Idle unless `peerd pair` runs.
 pub struct Pairing {
     core: PairingCore,
     dependencies: PairingDependencies,
     links: BTreeMap<LinkId, Addr<Link<StatusMessage>>>,
-    /// The client for which this machine is being paired.
+    /// The local client that started pairing.
     client: Option<LinkId>,
-    /// The key to pair with, if it was chosen.
+    /// The key to pair with, if the user specified one.
     only: Option<Fingerprint>,
-    /// Whether [`Self::look`] will be called again.
-    looks: bool,
+    /// Whether [`Self::poll_candidates`] will be called again.
+    is_polling: bool,
     effects: Vec<Effect>,
     _watch: DeathWatch<DaemonEvent>,
 }
@@ -58,49 +59,49 @@ pub struct Pairing {
 pub struct PairingDependencies {
     /// This machine's fingerprint.
     pub own: Fingerprint,
-    /// Dials links for pairing.
+    /// Dials pairing links.
     pub port: Port,
-    /// The actor that keeps trust.
+    /// The trust store.
     pub trust: Addr<TrustStore>,
-    /// The actor that knows all peers.
+    /// The peer registry.
     pub registry: Addr<PeerRegistry>,
 }
 
-/// A client wants to pair this machine.
+/// Starts pairing on behalf of a local client.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Result<(), PairingError>")]
 pub struct BeginPairing {
     /// The client's link.
     pub client: LinkId,
-    /// The machine to pair with; `None`: all that want to.
+    /// The machine to pair with; `None` for any machine that is pairing.
     pub with: Option<PairWith>,
 }
 
-/// Why pairing cannot begin.
+/// Why pairing cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum PairingError {
     /// Another client is pairing this machine.
     #[error("`peerd pair` is already running on this machine")]
     Running,
-    /// There is no seed for the nonces.
-    #[error("no random numbers from the system: {0}")]
+    /// The seed for the nonces could not be generated.
+    #[error("cannot generate random numbers: {0}")]
     Random(#[from] getrandom::Error),
 }
 
-/// A client has gone. Ends the pairing that it has begun, if any.
+/// A client disconnected. Stops the pairing that it started, if any.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct EndPairing(pub LinkId);
 
-/// Requests what has happened since [`BeginPairing`], without the first events.
+/// Requests the events since [`BeginPairing`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<PairingEvent>")]
 pub struct GetPairingEvents {
-    /// Number of events to leave out.
+    /// Number of events to skip.
     pub after: usize,
 }
 
-/// A person has compared the codes of an attempt.
+/// The user compared the codes of an attempt.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct CodesCompared {
@@ -119,16 +120,16 @@ impl Pairing {
             links: BTreeMap::new(),
             client: None,
             only: None,
-            looks: false,
+            is_polling: false,
             effects: Vec::new(),
             _watch: watch,
         }
     }
 
-    /// Looks up the machines that wait to be paired, again and again while this one does.
-    fn look(&mut self, context: &mut Context<Self>) {
-        self.looks = self.core.is_active();
-        if !self.looks {
+    /// Polls the registry for machines that are waiting to pair, for as long as pairing is active.
+    fn poll_candidates(&mut self, context: &mut Context<Self>) {
+        self.is_polling = self.core.is_active();
+        if !self.is_polling {
             self.dependencies
                 .registry
                 .do_send(registry::Input::Pairing(false));
@@ -145,7 +146,7 @@ impl Pairing {
                 Input::Candidates(peers.iter().map(candidate).collect()),
                 context,
             );
-            context.run_later(LOOK, Self::look);
+            context.run_later(POLL_INTERVAL, Self::poll_candidates);
         }));
     }
 }
@@ -186,10 +187,10 @@ impl CoreActor for Pairing {
             }
             Effect::Allow(link) => {
                 if let Some(link) = self.links.get(&link) {
-                    // The core ends the attempt earlier.
+                    // Only a backstop: the core times the attempt out earlier.
                     link.do_send(AllowMessages {
-                        messages: MESSAGES,
-                        time: 3 * COMPARISON,
+                        messages: MESSAGES_PER_ATTEMPT,
+                        time: 3 * COMPARISON_TIMEOUT,
                     });
                 }
             }
@@ -210,7 +211,7 @@ impl CoreActor for Pairing {
                     let refusal = match approved {
                         Ok(Ok(_)) => None,
                         Ok(Err(error)) => Some(error.to_string()),
-                        Err(_) => Some(Farewell::ShuttingDown.to_string()),
+                        Err(_) => Some(CloseReason::ShuttingDown.to_string()),
                     };
                     this.input(Input::Approved { refusal }, context);
                 }));
@@ -227,19 +228,19 @@ impl Actor for Pairing {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<StatusMessage>> for Pairing {
+impl Handler<LinkUpdate<StatusMessage>> for Pairing {
     type Result = ();
 
     fn handle(
         &mut self,
-        LinkNews { link, what }: LinkNews<StatusMessage>,
+        LinkUpdate { link, what }: LinkUpdate<StatusMessage>,
         context: &mut Self::Context,
     ) {
         let input = match what {
             LinkEvent::Up(up) => {
                 self.links.insert(link, up.link);
                 let name = untrusted_text(&up.hello.name, NAME);
-                let caller = Caller {
+                let caller = RemoteMachine {
                     key: up.key.to_bytes(),
                     fingerprint: up.peer,
                     address: up.address,
@@ -248,7 +249,7 @@ impl Handler<LinkNews<StatusMessage>> for Pairing {
                 Input::Up { link, caller }
             }
             LinkEvent::Message(StatusMessage::Pairing(message)) => Input::Message { link, message },
-            // Only messages of pairing count on these links.
+            // All other events are ignored on pairing links.
             LinkEvent::Message(_) | LinkEvent::Suspected | LinkEvent::Recovered => return,
             LinkEvent::Ended(end) => {
                 self.links.remove(&link);
@@ -281,8 +282,8 @@ impl Handler<BeginPairing> for Pairing {
         self.dependencies
             .registry
             .do_send(registry::Input::Pairing(true));
-        if !self.looks {
-            self.look(context);
+        if !self.is_polling {
+            self.poll_candidates(context);
         }
         Ok(())
     }
@@ -310,7 +311,7 @@ impl Handler<GetPairingEvents> for Pairing {
         self.core
             .events(after)
             .iter()
-            .take(PEERS_A_PAGE)
+            .take(PEERS_PER_PAGE)
             .cloned()
             .collect()
     }

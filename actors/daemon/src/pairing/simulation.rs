@@ -1,4 +1,5 @@
-//! Cores connected by a simulated network, and a machine in the middle that breaks every rule it can.
+//! Cores connected by a simulated network, and a machine in the middle that breaks every rule it
+//! can.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -10,7 +11,7 @@ use flotilla_messages::port::local::{PairWith, PairingEvent};
 use flotilla_net::link::{End, LinkId};
 use proptest::prelude::*;
 
-use super::core::{Caller, Candidate, Effect, Input, MAX_FAILURES, PairingCore};
+use super::core::{Candidate, Effect, Input, MAX_FAILURES, PairingCore, RemoteMachine};
 
 fn key(host: usize) -> Fingerprint {
     Fingerprint([host as u8 + 1; 32])
@@ -20,8 +21,8 @@ fn address(host: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, host as u8 + 1], 9994))
 }
 
-fn caller(host: usize) -> Caller {
-    Caller {
+fn caller(host: usize) -> RemoteMachine {
+    RemoteMachine {
         key: key(host).0,
         fingerprint: key(host),
         address: address(host),
@@ -207,8 +208,8 @@ impl Network {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// However the dials cross, all machines trust one another in the end, after one confirmation at each end of as many
-    /// pairs as are needed.
+    /// However the dials cross, all machines trust one another in the end, after one confirmation
+    /// at each end of as many pairs as are needed.
     #[test]
     fn machines_that_pair_at_the_same_time_all_trust_each_other(hosts in 2..5_usize, seed: u32) {
         let mut network = Network::new(hosts, seed.into());
@@ -226,9 +227,9 @@ proptest! {
         prop_assert!(network.confirmations >= 2 * (hosts - 1));
     }
 
-    /// Whatever a machine sends, in whatever order: the nonce is revealed once in an attempt and only to a machine that
-    /// has committed to its own, a code is shown only for the nonce of that commitment, the guesses are limited, and
-    /// nothing is approved before a person has agreed.
+    /// Whatever a machine sends, in whatever order: the nonce is revealed once in an attempt and
+    /// only to a machine that has committed to its own, a code is shown only for the nonce of that
+    /// commitment, the guesses are limited, and nothing is approved before a person has agreed.
     #[test]
     fn no_message_gets_around_the_commitment(steps in prop::collection::vec((0..7_u8, 0..2_u8), 0..100)) {
         let own = key(0);
@@ -353,8 +354,9 @@ impl Victim {
     }
 }
 
-/// The machine in the middle completes the exchange with one victim, knows the code there, and then has to commit to a
-/// nonce for the other victim. After that it learns whether it has guessed right, and can only break off.
+/// The machine in the middle completes the exchange with one victim, knows the code there, and then
+/// has to commit to a nonce for the other victim. After that it learns whether it has guessed
+/// right, and can only break off.
 #[test]
 fn a_machine_in_the_middle_has_one_guess_each_time() {
     let mallory = 2;

@@ -1,6 +1,8 @@
-//! What the daemon does when discovery, a link or trust reports something about a peer.
+//! The registry's state machine: reacts to reports about peers from discovery, links and the trust
+//! store.
 //!
-//! No clock, thread or actor: each input comes with the time. Trust is asked by the actor, which passes the answer on.
+//! The core is pure, so each input comes with the current time. The actor queries the trust store
+//! and passes the result in.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -11,7 +13,7 @@ use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::HintMessage;
 use flotilla_messages::wire::Versions;
 use flotilla_net::discovery::OwnState;
-use flotilla_net::membership::{LinkFeedback, Peer, Why};
+use flotilla_net::membership::{GoneReason, LinkFeedback, Peer};
 use flotilla_net::trust::identity::AddressBook;
 use flotilla_net::trust::{Decision, IndirectState};
 
@@ -24,18 +26,20 @@ use crate::status::{FULL_MESH, LinkReport};
 
 mod finding;
 
-/// What the registry receives. Other actors send `Restore`, `Located`, `Service`, `Performance` and `Pairing` to its actor.
+/// An input to [`RegistryCore`]. Other actors send `Restore`, `Located`, `Service`, `Performance`
+/// and `Pairing` to its actor.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub enum Input {
-    /// What the daemon starts with.
+    /// The state loaded at startup.
     Restore {
         /// The keys that are trusted.
         trusted: Vec<Fingerprint>,
-        /// The names and addresses that were kept.
+        /// The saved names and addresses.
         book: AddressBook,
     },
-    /// A person has said that a peer's Status port is at this address, or has named a host that is there now.
+    /// The address of a peer's Status port, as specified by the user or resolved from a host name
+    /// that the user specified.
     Located(Fingerprint, SocketAddr),
     /// The addresses of this machine's interfaces.
     Interfaces(Vec<IpAddr>),
@@ -46,7 +50,7 @@ pub enum Input {
         /// Whether its key is trusted.
         trusted: bool,
     },
-    /// Discovery received an announcement that changes something.
+    /// Discovery received an announcement with new information.
     Updated {
         /// The peer, as it announced itself.
         peer: Peer,
@@ -57,31 +61,31 @@ pub enum Input {
     Gone {
         /// The peer's key.
         key: Fingerprint,
-        /// How it was noticed.
-        why: Why,
+        /// How the departure was detected.
+        why: GoneReason,
     },
-    /// All peers that are on the network: discovery had to drop notices.
-    Census(Vec<Peer>),
-    /// Discovery received a datagram with this machine's key from another start of a daemon.
+    /// The full list of peers on the network, sent after discovery had to drop notices.
+    PeerList(Vec<Peer>),
+    /// Discovery received a datagram with this machine's key but a different boot number.
     OwnKey {
         /// This machine's key.
         key: Fingerprint,
-        /// The number of that start.
+        /// The datagram's boot number.
         boot: u64,
         /// Where that daemon's Status port would be.
         address: SocketAddr,
     },
-    /// A decision about trust.
+    /// A decision of the trust store.
     Decision(Decision),
-    /// What happened to a link.
+    /// A change in the links to a peer.
     Link(LinkReport),
-    /// A peer has refused a run, or has run a test of it.
+    /// A peer rejected a run, or ran one of its tests.
     Service {
         /// The peer's key.
         key: Fingerprint,
         /// The time in seconds since 1970.
         time: u64,
-        /// The reason, if it has refused.
+        /// The reason, if the peer rejected the run.
         refusal: Option<String>,
     },
     /// A runner has measured how fast a peer is.
@@ -100,21 +104,22 @@ pub enum Input {
         /// Why the port did not answer; `None` if it did.
         failure: Option<String>,
     },
-    /// Some time has passed: Work ports that did not answer are checked again.
+    /// Time to recheck the Work ports that did not answer.
     CheckAgain,
-    /// Whether `peerd pair` runs on this machine.
+    /// Whether `peerd pair` is running on this machine.
     Pairing(bool),
-    /// This many keys are trusted. Comes before the other inputs that follow from a change.
+    /// The number of trusted keys. Sent before any other input that results from a trust change.
     TrustedCount(usize),
     /// A [`TICK`](super::TICK) has passed.
     Tick,
-    /// If this peer is spare, a link should show now whether and where it answers.
+    /// If this peer is [spare](PeerRecord::is_spare), dial it now to find out whether and where it
+    /// is reachable.
     Needed(Fingerprint),
     /// The answer to [`Effect::Confirm`].
     Unconfirmed(Vec<(u32, Fingerprint)>),
 }
 
-/// What the registry does.
+/// An action for the registry's actor.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
     /// Open a link to this peer.
@@ -124,28 +129,32 @@ pub enum Effect {
         /// The addresses to try, the most recently heard one first.
         addresses: Vec<SocketAddr>,
     },
-    /// Tell trust that this key has issued a statement with this serial, by an unauthenticated datagram.
+    /// Notify the trust store that an unauthenticated datagram announced a statement with this
+    /// issuer and serial.
     Announced {
-        /// The key.
+        /// The key that issued the statement.
         issuer: Fingerprint,
-        /// The serial.
+        /// The announced serial of the statement.
         serial: u64,
     },
-    /// Tell discovery about the result of a link, or that one is wanted.
+    /// Report the result of a dial to discovery, or request a dial.
     Feedback(LinkFeedback),
-    /// Tell the Status port whether the number of links is bounded from now on.
-    Bound(bool),
-    /// Ask trust which of these peers are [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
+    /// Tell the Status port whether to limit the number of links from now on.
+    LimitLinks(bool),
+    /// Ask the trust store which of these peers are
+    /// [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
     Confirm(Vec<IndirectState>),
-    /// Send this to a neighbour.
+    /// Send a hint message to a neighbour.
     Tell(Fingerprint, HintMessage),
-    /// If a person has named the host of this key, look it up again. Answered by [`Input::Located`], or not at all.
+    /// Resolve this key's host name again, if the user specified one. Answered by
+    /// [`Input::Located`] on success.
     LookUp(Fingerprint),
     /// Log this warning.
     Warn(String),
-    /// Tell discovery what this machine announces from now on.
+    /// Update the state that discovery announces for this machine.
     Announce(OwnState),
-    /// Check whether a linked peer's Work port answers: a firewall may let only some ports pass.
+    /// Check that a linked peer's Work port is reachable, since a firewall may allow only some
+    /// ports.
     Check {
         /// The peer's key.
         key: Fingerprint,
@@ -154,25 +163,25 @@ pub enum Effect {
     },
 }
 
-/// The registry without its actor.
+/// The registry's state machine.
 #[derive(Debug)]
 pub struct RegistryCore {
     table: RegistryTable,
     duplicate_keys: DuplicateKeys,
-    /// Whether too many keys are trusted to link to all.
+    /// Whether too many keys are trusted to link to all of them.
     bounded: bool,
     neighbours: Neighbours,
     search: Search,
     own_hint: OwnHint,
-    /// Whether an entry differs from the address book that was handed out last.
+    /// Whether any entry has changed since the address book was last taken for saving.
     book_has_changed: bool,
     versions: Versions,
     state: OwnState,
 }
 
 impl RegistryCore {
-    /// A registry without peers, for a daemon that speaks these versions and announces this state and this hint. Each
-    /// daemon needs its own `seed` for the choice of neighbours.
+    /// Creates an empty registry for a daemon that supports `versions` and announces `state` and
+    /// `own_hint`. `seed` drives the choice of neighbours, and must differ between daemons.
     pub fn new(versions: Versions, state: OwnState, own_hint: OwnHint, seed: u64) -> Self {
         Self {
             table: RegistryTable::default(),
@@ -192,35 +201,37 @@ impl RegistryCore {
         &self.table
     }
 
-    /// The warnings about keys that were used in two places.
+    /// Warnings about duplicate keys.
     pub fn warnings(&self) -> Vec<String> {
         self.duplicate_keys.warnings()
     }
 
-    /// The protocol versions spoken here.
+    /// The protocol versions that this daemon supports.
     pub fn versions(&self) -> Versions {
         self.versions
     }
 
-    /// What this machine announces.
+    /// The state that this machine announces.
     pub fn state(&self) -> OwnState {
         self.state
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which to
+    /// perform them.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Restore { trusted, book } => self.restore(now, trusted, book),
             Input::Located(key, address) => self.locate(now, key, address),
             Input::Interfaces(hosts) => self.own_hint.set_interfaces(hosts),
             Input::Dial { peer, trusted } => self.dial(now, peer, trusted, effects),
-            Input::Updated { peer, trusted } => self.seen(now, peer, trusted, effects),
+            Input::Updated { peer, trusted } => self.peer_seen(now, peer, trusted, effects),
             Input::Gone { key, why } => {
                 self.release(now, key);
-                self.table.change(now, key, |seen| seen.gone = Some(why));
+                self.table
+                    .change(now, key, |record| record.gone = Some(why));
                 self.search.begin(now, key);
             }
-            Input::Census(peers) => {
+            Input::PeerList(peers) => {
                 for key in self.table.replace_present(now, peers) {
                     self.search.begin(now, key);
                 }
@@ -239,21 +250,21 @@ impl RegistryCore {
                 key,
                 address,
                 failure,
-            } => self.table.change(now, key, |seen| {
-                if seen
+            } => self.table.change(now, key, |record| {
+                if record
                     .checked
                     .as_ref()
                     .is_some_and(|(checked, _)| *checked == address)
                 {
-                    seen.checked = Some((address, failure));
+                    record.checked = Some((address, failure));
                 }
             }),
             Input::CheckAgain => {
                 let silent = self
                     .table
                     .iter()
-                    .filter_map(|(key, seen)| match &seen.checked {
-                        Some((address, Some(_))) if seen.is_linked() => Some((*key, *address)),
+                    .filter_map(|(key, record)| match &record.checked {
+                        Some((address, Some(_))) if record.is_linked() => Some((*key, *address)),
                         _ => None,
                     });
                 effects.extend(silent.map(|(key, address)| Effect::Check { key, address }));
@@ -264,13 +275,13 @@ impl RegistryCore {
             }
             Input::Service { key, time, refusal } => {
                 self.table
-                    .change(now, key, |seen| seen.served(time, refusal));
+                    .change(now, key, |record| record.served(time, refusal));
             }
             Input::Performance { key, permille } => {
                 self.table
-                    .change(now, key, |seen| seen.performance = Some(permille));
+                    .change(now, key, |record| record.performance = Some(permille));
             }
-            Input::TrustedCount(count) => self.bound(now, count > FULL_MESH, effects),
+            Input::TrustedCount(count) => self.set_bounded(now, count > FULL_MESH, effects),
             Input::Tick => {
                 effects.extend(
                     self.neighbours
@@ -294,7 +305,7 @@ impl RegistryCore {
                 self.search.trust(now, key);
                 effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
             }
-            // The handlers of the ports close its links.
+            // The port handlers close the key's links themselves.
             Decision::Distrusted(key) => {
                 self.release(now, key);
                 self.duplicate_keys.distrusted(key);
@@ -307,17 +318,17 @@ impl RegistryCore {
         }
     }
 
-    fn bound(&mut self, now: Instant, bounded: bool, effects: &mut Vec<Effect>) {
+    fn set_bounded(&mut self, now: Instant, bounded: bool, effects: &mut Vec<Effect>) {
         if std::mem::replace(&mut self.bounded, bounded) == bounded {
             return;
         }
-        log::debug!("links to only some of the trusted peers: {bounded}");
-        effects.push(Effect::Bound(bounded));
-        // Discovery offers these peers again, and the other rules apply to them.
+        log::debug!("limiting links to a subset of the trusted peers: {bounded}");
+        effects.push(Effect::LimitLinks(bounded));
+        // Have discovery offer these peers again, so that the new mode's rules apply to them.
         let unlinked = self
             .table
             .iter()
-            .filter(|(_, seen)| seen.link.is_some() && !seen.is_linked());
+            .filter(|(_, record)| record.link.is_some() && !record.is_linked());
         for key in unlinked.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.release(now, key);
             self.search.begin(now, key);
@@ -325,11 +336,11 @@ impl RegistryCore {
         }
     }
 
-    /// Stops counting on a peer as a future neighbour.
+    /// Removes a peer from the neighbour candidates.
     fn release(&mut self, now: Instant, key: Fingerprint) {
         self.neighbours.remove(key);
         if self.table.get(&key).is_some_and(PeerRecord::is_spare) {
-            self.table.change(now, key, PeerRecord::unspare);
+            self.table.change(now, key, PeerRecord::clear_spare);
         }
     }
 
@@ -342,17 +353,21 @@ impl RegistryCore {
     fn dial(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
         let key = peer.fingerprint;
         let (oldest, newest) = peer.presence.protocol;
-        let speaks = self.versions.meet(Versions { oldest, newest }).is_some();
-        self.seen(now, peer, trusted, effects);
-        let can_wait = |seen: &&PeerRecord| seen.is_spare() || (self.bounded && !seen.is_linked());
+        let speaks = self
+            .versions
+            .negotiate(Versions { oldest, newest })
+            .is_some();
+        self.peer_seen(now, peer, trusted, effects);
+        let can_wait =
+            |record: &&PeerRecord| record.is_spare() || (self.bounded && !record.is_linked());
         if trusted
             && speaks
-            && let Some(seen) = self.table.get(&key).filter(can_wait)
+            && let Some(record) = self.table.get(&key).filter(can_wait)
         {
-            self.neighbours.offer(now, key, seen);
+            self.neighbours.offer(now, key, record);
             log::debug!("{key} is spare: it is dialled when a neighbour is needed");
-            self.table.change(now, key, |seen| {
-                seen.link.get_or_insert(LinkView::Spare);
+            self.table.change(now, key, |record| {
+                record.link.get_or_insert(LinkView::Spare);
             });
             effects.push(Effect::Feedback(LinkFeedback::Spare(key)));
             return;
@@ -360,9 +375,9 @@ impl RegistryCore {
         self.release(now, key);
         if trusted
             && speaks
-            && let Some(seen) = self.table.get(&key)
+            && let Some(record) = self.table.get(&key)
         {
-            let addresses = seen.status_addresses();
+            let addresses = record.status_addresses();
             effects.push(Effect::Dial { key, addresses });
         } else {
             log::debug!("not dialling {key}: trusted: {trusted}, common protocol: {speaks}");
@@ -373,17 +388,20 @@ impl RegistryCore {
         }
     }
 
-    fn seen(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
+    fn peer_seen(&mut self, now: Instant, peer: Peer, trusted: bool, effects: &mut Vec<Effect>) {
         let issuer = peer.fingerprint;
         let serial = peer.presence.serial;
-        // A hint, from a datagram: the statement itself is fetched over a link. In a large group, everybody would ask
-        // all neighbours for what is on its way anyway.
+        // The datagram only advertises the serial; the statement itself is fetched over a link.
+        // Skip this in a large mesh, where every daemon would ask all its neighbours for a
+        // statement that is already on its way.
         if serial > 0 && trusted && !self.bounded {
             effects.push(Effect::Announced { issuer, serial });
         }
-        // A peer with a new statement approves other keys now, perhaps this machine's.
-        let new_serial = |seen: &PeerRecord| {
-            seen.peer
+        // A new statement changes which keys the peer approves. It may now approve this machine, so
+        // an unlinked peer is worth dialling again.
+        let new_serial = |record: &PeerRecord| {
+            record
+                .peer
                 .as_ref()
                 .is_some_and(|before| before.presence.serial != serial)
         };
@@ -391,45 +409,46 @@ impl RegistryCore {
             && self
                 .table
                 .get(&issuer)
-                .is_some_and(|seen| !seen.is_linked() && new_serial(seen));
+                .is_some_and(|record| !record.is_linked() && new_serial(record));
         if again {
             effects.push(Effect::Feedback(LinkFeedback::Wanted(issuer)));
         }
         if trusted && let Some(name) = peer.presence.label.name.shown() {
             self.change_entry(now, issuer, |entry| entry.rename(Some(name)));
         }
-        self.table.change(now, issuer, |seen| {
-            seen.gone = None;
-            // What the peer reported over a link before it was restarted no longer holds.
+        self.table.change(now, issuer, |record| {
+            record.gone = None;
+            // Anything that the peer reported over a link before it restarted is stale.
             let restarted = |before: &Peer| before.presence.boot != peer.presence.boot;
-            if seen.peer.as_ref().is_some_and(restarted) && !seen.is_linked() {
-                seen.hello = None;
-                seen.load = None;
+            if record.peer.as_ref().is_some_and(restarted) && !record.is_linked() {
+                record.hello = None;
+                record.load = None;
             }
-            // The last link says nothing about whom the peer trusts now.
-            if again && seen.is_spare() {
-                seen.hello = None;
+            // The last link predates the new statement, so it no longer shows that the peer trusts
+            // this machine.
+            if again && record.is_spare() {
+                record.hello = None;
             }
-            seen.peer = Some(peer);
+            record.peer = Some(peer);
         });
         self.check(now, issuer, effects);
     }
 
-    /// Has the Work port of a linked peer checked, unless that was done at this address.
+    /// Requests a check of a linked peer's Work port, unless that address was already checked.
     fn check(&mut self, now: Instant, key: Fingerprint, effects: &mut Vec<Effect>) {
-        let Some(seen) = self.table.get(&key).filter(|seen| seen.is_linked()) else {
+        let Some(record) = self.table.get(&key).filter(|record| record.is_linked()) else {
             return;
         };
-        let Some(address) = seen.work_address() else {
+        let Some(address) = record.work_address() else {
             return;
         };
-        if seen
+        if record
             .checked
             .as_ref()
             .is_none_or(|(checked, _)| *checked != address)
         {
             self.table
-                .change(now, key, |seen| seen.checked = Some((address, None)));
+                .change(now, key, |record| record.checked = Some((address, None)));
             effects.push(Effect::Check { key, address });
         }
     }
@@ -443,13 +462,15 @@ impl RegistryCore {
             } => {
                 self.neighbours.linked(key);
                 self.table
-                    .change(now, key, |seen| seen.hello = Some((address, hello)));
+                    .change(now, key, |record| record.hello = Some((address, hello)));
                 effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
                 self.greet(key, address, effects);
-                // The last result holds until the next one. A peer behind NAT would otherwise seem usable with each new
-                // link, and a run would dial it for ever.
-                if let Some((address, _)) =
-                    self.table.get(&key).and_then(|seen| seen.checked.clone())
+                // Keep the previous result until the new check finishes. Otherwise a peer behind
+                // NAT would look usable after each new link, and a run would dial it forever.
+                if let Some((address, _)) = self
+                    .table
+                    .get(&key)
+                    .and_then(|record| record.checked.clone())
                 {
                     effects.push(Effect::Check { key, address });
                 }
@@ -460,7 +481,8 @@ impl RegistryCore {
                 if self.search.trusts(key) {
                     effects.push(Effect::LookUp(key));
                 }
-                // If the dial began below the threshold, discovery must offer the peer again soon.
+                // The dial may have started before links were limited, so discovery must offer the
+                // peer again soon.
                 let hopeless = hopeless && !self.bounded;
                 effects.push(Effect::Feedback(LinkFeedback::DialFailed {
                     fingerprint: key,
@@ -469,40 +491,45 @@ impl RegistryCore {
             }
             LinkReport::Lost(key) => {
                 self.neighbours.lost(key);
-                self.table.change(now, key, |seen| seen.load = None);
+                self.table.change(now, key, |record| record.load = None);
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
-            // A spare peer stays usable while it is dialled, and the reason for a failure stays in sight: behind a
-            // firewall, the next dial is in progress most of the time.
+            // Keep the current state during a dial, so that a spare peer stays usable and the last
+            // failure stays visible. A peer behind a firewall is being dialled most of the time.
             LinkReport::Shown {
                 key,
                 view: LinkView::Dialling,
-            } if self.table.get(&key).is_some_and(PeerRecord::outlasts_dials) => {}
+            } if self
+                .table
+                .get(&key)
+                .is_some_and(PeerRecord::keeps_state_while_dialling) => {}
             LinkReport::Shown { key, view } => {
-                // The search would end again if it began while the table still showed the link.
+                // Restart the search here rather than on `Lost`, when the table still shows the
+                // link and the search would therefore stop immediately.
                 let was_linked = self.table.get(&key).is_some_and(PeerRecord::is_linked);
                 if was_linked && !matches!(view, LinkView::Up { .. }) {
                     self.search.begin(now, key);
                 }
-                self.table.change(now, key, |seen| {
-                    seen.has_refused = match view {
+                self.table.change(now, key, |record| {
+                    record.has_refused = match view {
                         LinkView::Up { .. } => false,
                         LinkView::Down {
                             cause: LinkFailure::Distrust,
                             ..
                         } => true,
-                        _ => seen.has_refused,
+                        _ => record.has_refused,
                     };
-                    seen.link = (view != LinkView::None).then_some(view);
+                    record.link = (view != LinkView::None).then_some(view);
                 });
                 self.check(now, key, effects);
             }
             LinkReport::Hint { key, message } => self.hint_message(now, key, message, effects),
             LinkReport::DuplicateKey(duplicate) => {
-                effects.extend(self.duplicate_keys.note(now, duplicate).map(Effect::Warn))
+                effects.extend(self.duplicate_keys.note(now, duplicate).map(Effect::Warn));
             }
             LinkReport::Load { key, load } => {
-                self.table.change(now, key, |seen| seen.load = Some(load));
+                self.table
+                    .change(now, key, |record| record.load = Some(load));
             }
         }
     }
@@ -686,11 +713,12 @@ mod tests {
             }),
         );
         handled(&mut core, updated(3, 0));
-        let seen = core.table().get(&BOB).unwrap();
-        assert!(seen.hello.is_none() && seen.load.is_none());
+        let record = core.table().get(&BOB).unwrap();
+        assert!(record.hello.is_none() && record.load.is_none());
     }
 
-    /// Regression: during the next dial its old statement counted again, and `peerd pair` said "Already paired".
+    /// Regression: during the next dial its old statement counted again, and `peerd pair` said
+    /// "Already paired".
     #[test]
     fn a_refusal_holds_until_a_link_is_up() {
         let mut core = core();
@@ -853,7 +881,7 @@ mod tests {
             dial: bool,
         },
         Gone,
-        Census {
+        PeerList {
             listed: bool,
         },
         Link {
@@ -873,7 +901,7 @@ mod tests {
                 }
             ),
             Just(Step::Gone),
-            any::<bool>().prop_map(|listed| Step::Census { listed }),
+            any::<bool>().prop_map(|listed| Step::PeerList { listed }),
             any::<bool>().prop_map(|up| Step::Link { up }),
             Just(Step::Lost),
         ];
@@ -881,8 +909,8 @@ mod tests {
     }
 
     proptest! {
-        /// An untrusted peer is never dialled or asked for, and a peer is present if and only if it is linked or was
-        /// announced since it last left.
+        /// An untrusted peer is never dialled or asked for, and a peer is present if and only if it
+        /// is linked or was announced since it last left.
         #[test]
         fn a_peer_is_present_as_long_as_discovery_or_a_link_shows_it(steps in steps()) {
             let mut core = core();
@@ -899,12 +927,12 @@ mod tests {
                     }
                     Step::Gone => {
                         announced = false;
-                        (Input::Gone { key: BOB, why: Why::Silent }, false)
+                        (Input::Gone { key: BOB, why: GoneReason::Silent }, false)
                     }
-                    Step::Census { listed } => {
+                    Step::PeerList { listed } => {
                         known = known || listed;
                         announced = listed;
-                        (Input::Census(if listed { vec![bob(0, 0)] } else { Vec::new() }), false)
+                        (Input::PeerList(if listed { vec![bob(0, 0)] } else { Vec::new() }), false)
                     }
                     Step::Link { up } => {
                         linked = up;

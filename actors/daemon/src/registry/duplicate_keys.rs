@@ -1,62 +1,69 @@
-//! The keys that were seen in use in two places, as warnings for the status and the log.
+//! Tracks keys that were seen in use on two daemons, and produces warnings for the status and the
+//! log.
 //!
-//! A warning stays when the twin leaves, since the copy of the key still exists. It goes when the key loses trust.
+//! A warning persists after the second daemon leaves, since the copy of the key still exists. It is
+//! cleared when the key is no longer trusted.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
-use flotilla_runtime::rate_limit::StrangerLog;
+use flotilla_runtime::rate_limit::LogRateLimit;
 
 use crate::status::DuplicateKey;
 
 /// The maximum number of warnings in the status.
 const MAX_SHOWN: usize = 10;
 
-/// What a warning rests on, the most urgent first. There is one warning for each, so trust bounds their number.
+/// The evidence behind a warning, most urgent first. Each distinct value yields one warning, so the
+/// number of trusted keys bounds the number of warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Evidence {
     OwnKey,
     KeyOf(Fingerprint),
-    WordOf(Fingerprint),
+    ReportedBy(Fingerprint),
 }
 
-/// The twins that this daemon knows of.
+/// The duplicate keys that this daemon has detected.
 #[derive(Debug, Default)]
 pub struct DuplicateKeys {
     seen: BTreeMap<Evidence, DuplicateKey>,
-    lines: StrangerLog<Evidence>,
-    /// Limits dials, by boot: anybody can replay this machine's old datagrams.
-    checks: StrangerLog<u64>,
+    lines: LogRateLimit<Evidence>,
+    /// Rate-limits dials per boot number, since anyone can replay this machine's old datagrams.
+    checks: LogRateLimit<u64>,
 }
 
 impl DuplicateKeys {
-    /// Records a twin. Returns a line for the log if it is news.
+    /// Records a duplicate key. Returns a line to log if the report is new.
     pub fn note(&mut self, now: Instant, duplicate: DuplicateKey) -> Option<String> {
         let evidence = match duplicate {
             DuplicateKey::OfPeer { key, .. } => Evidence::KeyOf(key),
-            DuplicateKey::Own { witness, .. } => witness.map_or(Evidence::OwnKey, Evidence::WordOf),
+            DuplicateKey::Own { witness, .. } => {
+                witness.map_or(Evidence::OwnKey, Evidence::ReportedBy)
+            }
         };
         if self.seen.insert(evidence, duplicate) == Some(duplicate) {
             return None;
         }
         self.lines
             .pass(now, evidence)
-            .map(|left_out| warning(&duplicate) + &left_out)
+            .map(|suppressed| warning(&duplicate) + &suppressed)
     }
 
-    /// Whether to dial the sender of a datagram with this machine's key and this boot: only a handshake proves a twin.
+    /// Whether to dial the sender of a datagram that carries this machine's key. Only a handshake
+    /// proves that the key is duplicated.
     pub fn should_check(&mut self, now: Instant, boot: u64) -> bool {
         !self.seen.contains_key(&Evidence::OwnKey) && self.checks.pass(now, boot).is_some()
     }
 
-    /// Drops what is known of this key, and what is known from it.
+    /// Forgets all reports about this key, and all reports made by it.
     pub fn distrusted(&mut self, key: Fingerprint) {
         self.seen.remove(&Evidence::KeyOf(key));
-        self.seen.remove(&Evidence::WordOf(key));
+        self.seen.remove(&Evidence::ReportedBy(key));
     }
 
-    /// Returns the warnings for the status: one about this machine's key, however many peers say so, then the others.
+    /// Returns the warnings for the status: at most one about this machine's key, however many
+    /// peers report it, followed by those about other keys.
     pub fn warnings(&self) -> Vec<String> {
         let (others, own): (Vec<_>, Vec<_>) = self
             .seen
@@ -85,7 +92,7 @@ fn warning(duplicate: &DuplicateKey) -> String {
             "this machine's key was also used at {host}{}; revoke it on the other machines, then delete \
              data/identity.key here and pair again",
             witness
-                .map(|key| format!(", says {}", key.short()))
+                .map(|key| format!(", according to {}", key.short()))
                 .unwrap_or_default()
         ),
     }

@@ -1,10 +1,11 @@
-//! The registry of peers: everything that the daemon knows about each of them.
+//! The peer registry: everything that the daemon knows about other machines.
 //!
-//! [`PeerRegistry`] combines what discovery hears with what the trust store decides, so that trusted
-//! peers are dialled. The decisions are those of [`RegistryCore`], which keeps a [`PeerRecord`] for each
-//! peer and, in a large mesh, chooses the neighbours. Peers that discovery does not hear are found by the
-//! address book and by hints. [`view()`] words a record for users, with the reason
-//! if the peer cannot be used.
+//! [`PeerRegistry`] combines announcements from discovery with decisions from the trust store, and
+//! dials the trusted peers. The logic is in [`RegistryCore`], which keeps a [`PeerRecord`] for each
+//! peer and, in a large mesh, chooses the neighbours. Peers that discovery cannot see are found
+//! through the address book and through hints (signed address records that neighbours pass on).
+//! [`view()`] turns a record into its user-facing form, including the reason why a peer is
+//! unusable.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -15,14 +16,14 @@ use actix::{
     ResponseActFuture, ResponseFuture,
 };
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::local::{HeardView, PeerView};
+use flotilla_messages::port::local::{DiscoveryStats, PeerView};
 use flotilla_messages::port::status::STATUS_PORT;
-use flotilla_net::discovery::{Census, Discovery, GetCensus, Notice};
+use flotilla_net::discovery::{Discovery, GetPeerList, Notice, PeerList};
 use flotilla_net::host;
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::identity::{AddressBook, Home};
 use flotilla_net::trust::{
-    Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys,
+    Decision, GetTrustSnapshot, GetUnconfirmed, TrustInput, TrustSnapshot, TrustStore, TrustedKeys,
 };
 use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
@@ -48,19 +49,19 @@ pub use own_hint::OwnHint;
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};
 
-/// The time between two checks of Work ports that did not answer, and of this machine's own addresses.
+/// How often to recheck unreachable Work ports and this machine's addresses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a Work port may take to answer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long [`GetWorkAddress`] waits for a link to a spare peer.
 const LINK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The registry of all peers. Has trusted peers dialled.
+/// The actor that tracks all peers and decides which ones to dial.
 pub struct PeerRegistry {
     core: RegistryCore,
     dependencies: RegistryDependencies,
-    /// The requests for the addresses of spare peers that are being dialled.
-    awaited: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
+    /// Pending address requests for spare peers that are being dialled.
+    address_requests: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
     /// The latest write of the address book.
     writing: Option<JoinHandle<()>>,
     watch: DeathWatch<DaemonEvent>,
@@ -74,9 +75,9 @@ pub struct RegistryDependencies {
     pub home: Home,
     /// The address that the Status port is bound to.
     pub status: SocketAddr,
-    /// The keys that are trusted now.
+    /// The currently trusted keys.
     pub trusted: TrustedKeys,
-    /// The actor that keeps trust.
+    /// The trust store.
     pub trust: Addr<TrustStore>,
     /// The owner of the links to other daemons.
     pub links: Recipient<status::Input>,
@@ -94,39 +95,40 @@ pub struct GetPeers;
 pub struct PeerSnapshot {
     /// The peers, in the order of their fingerprints.
     pub peers: Vec<PeerView>,
-    /// Counters of what discovery has received; `None` if discovery does not run.
-    pub heard: Option<HeardView>,
-    /// The state of trust of every known key.
-    pub standings: Standings,
-    /// Warnings about keys that were used in two places.
+    /// Discovery's datagram counters; `None` if discovery is off.
+    pub heard: Option<DiscoveryStats>,
+    /// The trust status of every known key.
+    pub trust_snapshot: TrustSnapshot,
+    /// Warnings about duplicate keys.
     pub warnings: Vec<String>,
 }
 
-/// Requests the key with this fingerprint, if its machine was heard.
+/// Requests the public key with this fingerprint, if discovery has seen it.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<[u8; 32]>")]
-pub struct GetHeardKey(pub Fingerprint);
+pub struct GetAnnouncedKey(pub Fingerprint);
 
-/// Requests the address of a peer's Work port, if a link proves that the peer is on that host. A spare peer is
-/// dialled for that.
+/// Requests the address of a peer's Work port, provided that a link proves that the peer is on that
+/// host. A spare peer is dialled first.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<SocketAddr>")]
 pub struct GetWorkAddress(pub Fingerprint);
 
-/// Requests the machines on which `peerd pair` runs and that are not trusted here.
+/// Requests the untrusted machines that are running `peerd pair`.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Vec<Peer>")]
 pub struct GetPairingPeers {
-    /// Requests the machine with this key instead, if it was heard, even if it does not run `peerd pair`.
+    /// Return only the machine with this key, if discovery has seen it, whether or not it is
+    /// running `peerd pair`.
     pub only: Option<Fingerprint>,
 }
 
-/// The daemon stops. Answered once the address book is on disk.
+/// Saves the address book during shutdown. Answered once it is on disk.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
-pub struct WriteBook;
+pub struct SaveAddressBook;
 
-/// A report from a runner that this peer did not respond as it should.
+/// A runner's report that this peer is not responding.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Unresponsive(pub Fingerprint);
@@ -141,7 +143,7 @@ impl PeerRegistry {
         Self {
             core,
             dependencies,
-            awaited: Vec::new(),
+            address_requests: Vec::new(),
             writing: None,
             watch,
         }
@@ -161,7 +163,7 @@ impl PeerRegistry {
         }
     }
 
-    /// Finds the address that the host of a key has now, if a person has named one.
+    /// Resolves a key's host name in the background, if the user specified one.
     fn look_up(&self, key: Fingerprint, context: &mut Context<Self>) {
         let Some(name) = self.dependencies.home.host_of(&key) else {
             return;
@@ -175,16 +177,16 @@ impl PeerRegistry {
         });
     }
 
-    /// Answers the requests for addresses whose peers are not spare, or no longer.
-    fn answer_awaited(&mut self) {
+    /// Answers the pending address requests for peers that are not (or are no longer) spare.
+    fn answer_address_requests(&mut self) {
         let table = self.core.table();
         let is_spare = |key: &Fingerprint| table.get(key).is_some_and(PeerRecord::is_spare);
         for (key, answer) in self
-            .awaited
+            .address_requests
             .extract_if(.., |(key, answer)| answer.is_closed() || !is_spare(key))
         {
-            let linked = table.get(&key).filter(|seen| seen.is_linked());
-            // Whoever asked may have given up.
+            let linked = table.get(&key).filter(|record| record.is_linked());
+            // The requester may have timed out.
             let _ = answer.send(linked.and_then(PeerRecord::work_address));
         }
     }
@@ -197,7 +199,7 @@ impl PeerRegistry {
         ] {
             self.core.handle(Instant::now(), input, &mut effects);
         }
-        self.answer_awaited();
+        self.answer_address_requests();
         for effect in effects {
             match effect {
                 Effect::Dial { key, addresses } => self
@@ -214,10 +216,10 @@ impl PeerRegistry {
                         discovery.do_send(feedback);
                     }
                 }
-                Effect::Bound(bounded) => self
+                Effect::LimitLinks(bounded) => self
                     .dependencies
                     .links
-                    .do_send(status::Input::Bound(bounded)),
+                    .do_send(status::Input::LimitLinks(bounded)),
                 Effect::Confirm(peers) => {
                     let asked =
                         wrap_future::<_, Self>(self.dependencies.trust.send(GetUnconfirmed(peers)));
@@ -258,7 +260,8 @@ impl Actor for PeerRegistry {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed` later.
+        // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed`
+        // later.
         context.set_mailbox_capacity(256);
         context.run_interval(TICK, |this, context| {
             this.input(Input::Tick, context);
@@ -272,7 +275,7 @@ impl Actor for PeerRegistry {
     }
 }
 
-/// Returns the addresses of this machine at which a port answers that is bound to this address.
+/// Returns the local addresses at which a port bound to `bound` is reachable.
 pub fn hosts_of(bound: SocketAddr) -> Vec<IpAddr> {
     host::reachable_at(bound)
         .iter()
@@ -280,15 +283,15 @@ pub fn hosts_of(bound: SocketAddr) -> Vec<IpAddr> {
         .collect()
 }
 
-impl Handler<WriteBook> for PeerRegistry {
+impl Handler<SaveAddressBook> for PeerRegistry {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, _: WriteBook, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, _: SaveAddressBook, _: &mut Self::Context) -> Self::Result {
         let earlier = self.writing.take();
         let book = self.core.take_changed_book();
         let home = self.dependencies.home.clone();
         Box::pin(async move {
-            // A write reports its own errors.
+            // `write` logs its own errors, so the results can be ignored.
             if let Some(earlier) = earlier {
                 let _ = earlier.await;
             }
@@ -307,7 +310,7 @@ fn write(home: Home, book: AddressBook) -> JoinHandle<()> {
     })
 }
 
-/// Returns why nothing answers at this address; `None` if something does.
+/// Tries to connect to `address`. Returns the error message, or `None` on success.
 async fn check(address: SocketAddr) -> Option<String> {
     match tokio::time::timeout(CHECK_TIMEOUT, TcpStream::connect(address)).await {
         Ok(connected) => connected.err().map(|error| error.to_string()),
@@ -351,11 +354,12 @@ impl Handler<Notice> for PeerRegistry {
                 let Some(discovery) = &self.dependencies.discovery else {
                     return;
                 };
-                let census = wrap_future::<_, Self>(discovery.send(GetCensus));
-                // Later notices wait: a peer that appears after the census must not count as gone.
-                context.wait(census.map(|census, this, context| {
-                    if let Ok(census) = census {
-                        this.input(Input::Census(census.peers), context);
+                let peer_list = wrap_future::<_, Self>(discovery.send(GetPeerList));
+                // Hold back later notices, so that a peer that appears after the list was taken is
+                // not marked as gone.
+                context.wait(peer_list.map(|peer_list, this, context| {
+                    if let Ok(peer_list) = peer_list {
+                        this.input(Input::PeerList(peer_list.peers), context);
                     }
                 }));
             }
@@ -376,7 +380,7 @@ impl Handler<LinkReport> for PeerRegistry {
     type Result = ();
 
     fn handle(&mut self, report: LinkReport, context: &mut Self::Context) {
-        // A check for a twin does not make this machine its own peer.
+        // Dialling our own key to check for a duplicate must not list this machine as its own peer.
         if !matches!(report, LinkReport::Shown { key, .. } if key == self.dependencies.own) {
             self.input(Input::Link(report), context);
         }
@@ -395,7 +399,9 @@ impl Handler<Unresponsive> for PeerRegistry {
         {
             self.input(Input::Needed(key), context);
         } else {
-            self.dependencies.links.do_send(status::Input::Doubt(key));
+            self.dependencies
+                .links
+                .do_send(status::Input::Unresponsive(key));
         }
     }
 }
@@ -408,10 +414,14 @@ impl Handler<Input> for PeerRegistry {
     }
 }
 
-impl Handler<GetHeardKey> for PeerRegistry {
+impl Handler<GetAnnouncedKey> for PeerRegistry {
     type Result = Option<[u8; 32]>;
 
-    fn handle(&mut self, GetHeardKey(key): GetHeardKey, _: &mut Self::Context) -> Self::Result {
+    fn handle(
+        &mut self,
+        GetAnnouncedKey(key): GetAnnouncedKey,
+        _: &mut Self::Context,
+    ) -> Self::Result {
         self.core
             .table()
             .get(&key)?
@@ -430,7 +440,7 @@ impl Handler<GetWorkAddress> for PeerRegistry {
         context: &mut Self::Context,
     ) -> Self::Result {
         let (answer, answered) = oneshot::channel();
-        self.awaited.push((key, answer));
+        self.address_requests.push((key, answer));
         self.input(Input::Needed(key), context);
         Box::pin(async {
             tokio::time::timeout(LINK_TIMEOUT, answered)
@@ -453,13 +463,13 @@ impl Handler<GetPairingPeers> for PeerRegistry {
             .core
             .table()
             .iter()
-            .filter(|(_, seen)| seen.is_present());
-        let heard = present.filter_map(|(_, seen)| seen.peer.as_ref());
+            .filter(|(_, record)| record.is_present());
+        let heard = present.filter_map(|(_, record)| record.peer.as_ref());
         let pairing = |peer: &&Peer| match only {
             Some(only) => peer.fingerprint == only,
             None => {
-                let says_so = peer.presence.label.pairing;
-                says_so && !self.dependencies.trusted.contains(peer.fingerprint)
+                let is_pairing = peer.presence.label.pairing;
+                is_pairing && !self.dependencies.trusted.contains(peer.fingerprint)
             }
         };
         heard.filter(pairing).cloned().collect()
@@ -470,92 +480,104 @@ impl Handler<GetPeers> for PeerRegistry {
     type Result = ResponseActFuture<Self, PeerSnapshot>;
 
     fn handle(&mut self, _: GetPeers, _: &mut Self::Context) -> Self::Result {
-        let standings = self.dependencies.trust.send(GetStandings);
-        let census = self
+        let trust_snapshot = self.dependencies.trust.send(GetTrustSnapshot);
+        let peer_list = self
             .dependencies
             .discovery
             .as_ref()
-            .map(|discovery| discovery.send(GetCensus));
+            .map(|discovery| discovery.send(GetPeerList));
         let asked = async move {
-            let census = match census {
-                Some(census) => census.await.ok(),
+            let peer_list = match peer_list {
+                Some(peer_list) => peer_list.await.ok(),
                 None => None,
             };
-            (standings.await, census)
+            (trust_snapshot.await, peer_list)
         };
         Box::pin(
-            wrap_future::<_, Self>(asked).map(|(standings, census), this, _| {
-                // If the trust store is gone, the daemon ends. Until then, no key is trusted.
-                let standings = standings.unwrap_or_default();
-                this.snapshot(standings, census)
+            wrap_future::<_, Self>(asked).map(|(trust_snapshot, peer_list), this, _| {
+                // If the trust store has died, the daemon is about to exit. Until then, trust no
+                // key.
+                let trust_snapshot = trust_snapshot.unwrap_or_default();
+                this.snapshot(trust_snapshot, peer_list)
             }),
         )
     }
 }
 
 impl PeerRegistry {
-    fn snapshot(&self, standings: Standings, census: Option<Census>) -> PeerSnapshot {
+    fn snapshot(&self, trust_snapshot: TrustSnapshot, peer_list: Option<PeerList>) -> PeerSnapshot {
         let here = Viewpoint {
             now: reactor_now(),
             versions: self.core.versions(),
             own: self.dependencies.own,
             others: Some(self.core.table()),
         };
-        let heard_keys = census
+        let heard_keys = peer_list
             .iter()
-            .flat_map(|census| &census.peers)
+            .flat_map(|peer_list| &peer_list.peers)
             .map(|peer| peer.fingerprint);
-        let certain = heard_keys
-            .chain(standings.keys.iter().map(|standing| standing.key))
+        let required = heard_keys
+            .chain(
+                trust_snapshot
+                    .keys
+                    .iter()
+                    .map(|trust_status| trust_status.key),
+            )
             .collect();
         let keys = self.core.table().shown(
-            certain,
-            census.as_ref().map_or(usize::MAX, |census| census.capacity),
+            required,
+            peer_list
+                .as_ref()
+                .map_or(usize::MAX, |peer_list| peer_list.capacity),
         );
         let mut peers = Vec::with_capacity(keys.len());
         for key in keys {
-            let standing = standings
+            let trust_status = trust_snapshot
                 .keys
-                .binary_search_by_key(&key, |standing| standing.key)
+                .binary_search_by_key(&key, |trust_status| trust_status.key)
                 .ok()
-                .map(|at| &standings.keys[at]);
+                .map(|at| &trust_snapshot.keys[at]);
             peers.push(
-                match census.as_ref().and_then(|census| listed(census, &key)) {
-                    // Discovery has the newest data: it does not report every datagram.
+                match peer_list
+                    .as_ref()
+                    .and_then(|peer_list| listed(peer_list, &key))
+                {
+                    // Prefer discovery's data, which is fresher because it does not report every
+                    // datagram.
                     Some(peer) => {
-                        let mut seen = self.core.table().get(&key).cloned().unwrap_or_default();
-                        seen.peer = Some(peer.clone());
-                        view(key, Some(&seen), standing, here)
+                        let mut record = self.core.table().get(&key).cloned().unwrap_or_default();
+                        record.peer = Some(peer.clone());
+                        view(key, Some(&record), trust_status, here)
                     }
-                    None => view(key, self.core.table().get(&key), standing, here),
+                    None => view(key, self.core.table().get(&key), trust_status, here),
                 },
             );
         }
         PeerSnapshot {
             peers,
-            heard: census.map(|census| heard(&census)),
-            standings,
+            heard: peer_list.map(|peer_list| heard(&peer_list)),
+            trust_snapshot,
             warnings: self.core.warnings(),
         }
     }
 }
 
-fn listed<'a>(census: &'a Census, key: &Fingerprint) -> Option<&'a Peer> {
-    let at = census
+fn listed<'a>(peer_list: &'a PeerList, key: &Fingerprint) -> Option<&'a Peer> {
+    let at = peer_list
         .peers
         .binary_search_by_key(key, |peer| peer.fingerprint)
         .ok()?;
-    census.peers.get(at)
+    peer_list.peers.get(at)
 }
 
-fn heard(census: &Census) -> HeardView {
-    HeardView {
-        port: census.unicast_port,
-        shared_port: census.shared_port,
-        good: census.heard.good,
-        forged: census.heard.forged,
-        malformed: census.heard.malformed,
-        dropped: census.heard.dropped,
-        replayed: census.counters.replayed,
+fn heard(peer_list: &PeerList) -> DiscoveryStats {
+    DiscoveryStats {
+        port: peer_list.unicast_port,
+        shared_port: peer_list.shared_port,
+        good: peer_list.heard.good,
+        forged: peer_list.heard.forged,
+        malformed: peer_list.heard.malformed,
+        dropped: peer_list.heard.dropped,
+        replayed: peer_list.counters.replayed,
     }
 }

@@ -1,7 +1,9 @@
-//! Which peers a daemon dials if it cannot link to all. `docs/design/mesh.md` has the reasons.
+//! Chooses which peers to dial when a daemon cannot link to all of them. See `docs/design/mesh.md`
+//! for the rationale.
 //!
-//! There is one kind of link: whatever a peer is dialled for, it becomes a neighbour, and the Status port closes the
-//! oldest link. A daemon with few peers uses this only for those that have no room for it.
+//! There is only one kind of link: whatever the reason for dialling a peer, it becomes a neighbour,
+//! and the Status port closes the oldest link to make room. In a small mesh, this module handles
+//! only peers that have reached their own link limit and evicted this daemon.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,43 +16,45 @@ use flotilla_net::trust::IndirectState;
 use super::table::{PeerRecord, RegistryTable};
 use crate::status::{KEPT_DIALLED, MAX_DIALLED};
 
-/// The time between two looks at which peers to dial.
+/// How often to decide which peers to dial.
 pub const TICK: Duration = Duration::from_secs(1);
-/// The mean time after which one neighbour is replaced, so that parts of a mesh find each other.
-const ROUND: Duration = Duration::from_secs(60);
-/// The mean time for which a peer is left alone after a link to it gave way.
-const REST: Duration = Duration::from_secs(120);
-/// The time between two looks for unconfirmed peers. The neighbours get this time, multiplied by the square of the length
-/// of its chain, to confirm one: the machine that approves a newcomer dials it long before all others would.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// After this time a dial counts as failed: a peer that never speaks must not hold its place.
+/// The mean interval at which one neighbour is replaced, so that partitions of a mesh reconnect.
+const ROTATION_INTERVAL: Duration = Duration::from_secs(60);
+/// The mean cooldown before redialling a peer whose link was evicted.
+const EVICTION_COOLDOWN: Duration = Duration::from_secs(120);
+/// How often to check for unconfirmed peers. The neighbours have this long, multiplied by the
+/// square of the peer's trust chain length, to confirm a peer. That way, the machine that approved
+/// a new peer dials it long before the others would.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(2);
+/// After this long a dial is treated as failed, so that a silent peer cannot hold a dial slot.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The choice of neighbours.
+/// The state of neighbour selection.
 #[derive(Debug, Default)]
 pub struct Neighbours {
     random: fastrand::Rng,
-    /// The trusted peers without a link, each with the time from which it may be dialled.
+    /// The trusted peers without a link, each with the earliest time at which it may be dialled.
     candidates: BTreeMap<Fingerprint, Instant>,
-    /// The candidates that are not usable until a dial succeeds, with the number of failed ones.
+    /// The candidates that are unusable until a dial succeeds, with their number of failed dials.
     failing: BTreeMap<Fingerprint, u32>,
-    /// The unconfirmed candidates by the length of their chains, each with the time from which it is overdue.
+    /// The unconfirmed candidates, ordered by trust chain length, each with the time at which it
+    /// becomes overdue.
     unconfirmed: BTreeMap<(u32, Fingerprint), Instant>,
     /// The overdue candidate to dial before all others.
     urgent: Option<Fingerprint>,
     /// The candidates to dial as soon as there is room.
     needed: BTreeSet<Fingerprint>,
-    /// The dials in progress, each with the time at which it has failed.
+    /// The dials in flight, each with its deadline.
     dials: BTreeMap<Fingerprint, Instant>,
     /// The linked peers that were dialled from here.
     chosen: BTreeSet<Fingerprint>,
     next_round: Option<Instant>,
-    /// When trust is asked next which candidates are unconfirmed.
-    next_look: Option<Instant>,
+    /// When to next ask the trust store which candidates are unconfirmed.
+    next_check: Option<Instant>,
 }
 
 impl Neighbours {
-    /// Creates the choice without any candidates.
+    /// Creates the state with no candidates.
     pub fn new(seed: u64) -> Self {
         Self {
             random: fastrand::Rng::with_seed(seed),
@@ -58,12 +62,13 @@ impl Neighbours {
         }
     }
 
-    /// Adds a candidate. One that is offered again has restarted, moved or issued a statement, which ends its wait.
-    pub fn offer(&mut self, now: Instant, key: Fingerprint, seen: &PeerRecord) {
-        let has_failed = seen.has_refused || (seen.link.is_some() && !seen.is_spare());
-        let gave_way = seen.is_spare() && !self.candidates.contains_key(&key);
-        let wait = if gave_way {
-            self.about(REST)
+    /// Adds a candidate. An existing candidate is offered again only if it has restarted, moved or
+    /// issued a statement, so its backoff is reset.
+    pub fn offer(&mut self, now: Instant, key: Fingerprint, record: &PeerRecord) {
+        let has_failed = record.has_refused || (record.link.is_some() && !record.is_spare());
+        let was_evicted = record.is_spare() && !self.candidates.contains_key(&key);
+        let wait = if was_evicted {
+            self.jittered(EVICTION_COOLDOWN)
         } else {
             Duration::ZERO
         };
@@ -71,8 +76,8 @@ impl Neighbours {
         if has_failed {
             self.failing.insert(key, 0);
         }
-        if !gave_way {
-            self.next_look.get_or_insert(now + PATIENCE);
+        if !was_evicted {
+            self.next_check.get_or_insert(now + CONFIRM_INTERVAL);
         }
     }
 
@@ -83,14 +88,14 @@ impl Neighbours {
         self.needed.remove(&key);
     }
 
-    /// Has a candidate dialled soon, unless that has just failed.
+    /// Schedules a dial to a candidate, unless its last dial failed.
     pub fn need(&mut self, key: Fingerprint) {
         if self.candidates.contains_key(&key) && !self.failing.contains_key(&key) {
             self.needed.insert(key);
         }
     }
 
-    /// Notes a mutual link, whichever end has dialled it.
+    /// Records a mutual link, regardless of which side dialled it.
     pub fn linked(&mut self, key: Fingerprint) {
         self.remove(key);
         if self.dials.remove(&key).is_some() {
@@ -98,12 +103,13 @@ impl Neighbours {
         }
     }
 
-    /// Notes that the last mutual link to a peer has ended. Discovery offers the peer again.
+    /// Records that the last mutual link to a peer has closed. Discovery will offer the peer again.
     pub fn lost(&mut self, key: Fingerprint) {
         self.chosen.remove(&key);
     }
 
-    /// Notes a failed dial. Even a refusal is tried again soon: a peer that gains trust may not dial back.
+    /// Records a failed dial. Even a rejected dial is retried soon, because the peer may not dial
+    /// back once it trusts this machine.
     pub fn failed(&mut self, now: Instant, key: Fingerprint) {
         self.dials.remove(&key);
         self.needed.remove(&key);
@@ -114,26 +120,28 @@ impl Neighbours {
         }
     }
 
-    /// Returns what is known of the candidates, if it is time to compare that with the statements.
+    /// Returns the indirect state of the candidates, if it is time to compare it with the stored
+    /// statements.
     pub fn indirect_state(
         &mut self,
         now: Instant,
         table: &RegistryTable,
     ) -> Option<Vec<IndirectState>> {
-        self.next_look.take_if(|due| *due <= now)?;
+        self.next_check.take_if(|due| *due <= now)?;
         let indirect_state = |key| {
-            let seen = table.get(&key)?;
+            let record = table.get(&key)?;
             Some(IndirectState {
                 key,
-                serial: seen.peer.as_ref()?.presence.serial,
-                has_accepted: seen.has_accepted(),
+                serial: record.peer.as_ref()?.presence.serial,
+                has_accepted: record.has_accepted(),
             })
         };
         Some(self.ready(now).filter_map(indirect_state).collect())
     }
 
-    /// Takes the result of that comparison. Each leads to one dial at most: one link may bring all that is missing, and
-    /// a daemon that is behind because it is overloaded must not add to its load.
+    /// Records which candidates the trust store found unconfirmed. Each call causes at most one
+    /// dial: a single link may deliver everything that is missing, and a daemon that lags because
+    /// it is overloaded must not add to its load.
     pub fn set_unconfirmed(&mut self, now: Instant, keys: Vec<(u32, Fingerprint)>) {
         let due = |entry: (u32, _)| {
             (
@@ -141,27 +149,29 @@ impl Neighbours {
                 self.unconfirmed
                     .get(&entry)
                     .copied()
-                    .unwrap_or(now + PATIENCE * entry.0.saturating_pow(2)),
+                    .unwrap_or(now + CONFIRM_INTERVAL * entry.0.saturating_pow(2)),
             )
         };
         self.unconfirmed = keys.into_iter().map(due).collect();
-        // The nearest keys come first: whoever revokes a key is nearer than all that this key has made up.
+        // Shorter chains come first, so that fabricated keys cannot delay a revocation: the machine
+        // that revokes a key is closer than any key that the revoked key has fabricated.
         let overdue = self.unconfirmed.iter().filter(|(_, due)| **due <= now);
         self.urgent = overdue
             .map(|((_, key), _)| *key)
             .find(|key| !self.dials.contains_key(key));
         if !self.unconfirmed.is_empty() {
-            self.next_look.get_or_insert(now + PATIENCE);
+            self.next_check.get_or_insert(now + CONFIRM_INTERVAL);
         }
     }
 
-    /// Returns the peers to dial now, with their addresses. Walks all candidates only once in a round, and while neighbours are missing.
+    /// Returns the peers to dial now, with their addresses. Scans all candidates only once per
+    /// round, or while neighbours are missing.
     pub fn choose(
         &mut self,
         now: Instant,
         table: &RegistryTable,
     ) -> Vec<(Fingerprint, Vec<SocketAddr>)> {
-        // A dial that has not been answered in time gives up its place.
+        // A dial that has timed out frees its slot.
         let late = self.dials.iter().filter(|(_, end)| **end <= now);
         for key in late.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.failed(now, key);
@@ -170,13 +180,13 @@ impl Neighbours {
             self.round(now, table);
         }
 
-        // Random candidates fill the places that neither links, dials nor other wishes will take.
+        // Fill the slots that are not taken by links, dials or needed peers with random candidates.
         let missing =
             KEPT_DIALLED.saturating_sub(self.chosen.len() + self.dials.len() + self.needed.len());
         self.need_any(now, missing);
 
-        // There are few places for dials, so the order matters: first the peer whose statement is
-        // overdue, then those that are needed, and last the failed ones, the longest waiting first.
+        // Dial slots are scarce, so the order matters: first the peer whose statement is overdue,
+        // then the needed peers, and finally retries, longest waiting first.
         let is_ready =
             |key: &&Fingerprint| self.candidates.get(key).is_some_and(|ready| *ready <= now);
         let mut retries: Vec<_> = self.failing.keys().filter(is_ready).collect();
@@ -198,12 +208,12 @@ impl Neighbours {
                 self.urgent = None;
             }
             self.needed.remove(&key);
-            match table.get(&key).filter(|seen| seen.is_present()) {
+            match table.get(&key).filter(|record| record.is_present()) {
                 Some(_) if self.dials.contains_key(&key) => {}
-                Some(seen) => {
+                Some(record) => {
                     log::debug!("choosing {key} as a neighbour");
                     self.dials.insert(key, now + DIAL_TIMEOUT);
-                    peers.push((key, seen.status_addresses()));
+                    peers.push((key, record.status_addresses()));
                 }
                 None => self.remove(key),
             }
@@ -211,23 +221,24 @@ impl Neighbours {
         peers
     }
 
-    /// Replaces one neighbour, and another one by a distant peer, which may be the only way to its network.
+    /// Replaces one neighbour with a random peer, and another with a distant peer, which may be the
+    /// only route to its network.
     fn round(&mut self, now: Instant, table: &RegistryTable) {
-        let next = now + self.about(ROUND);
+        let next = now + self.jittered(ROTATION_INTERVAL);
         if self.next_round.replace(next).is_none() {
             return;
         }
-        self.next_look.get_or_insert(now);
+        self.next_check.get_or_insert(now);
         self.need_any(now, 1);
-        let distant = table.iter().filter(|(_, seen)| {
-            seen.is_spare() && seen.announced().is_none_or(|peer| peer.distant)
+        let distant = table.iter().filter(|(_, record)| {
+            record.is_spare() && record.announced().is_none_or(|peer| peer.distant)
         });
         if let Some((key, _)) = self.random.choice(distant.collect::<Vec<_>>()) {
             self.need(*key);
         }
     }
 
-    /// Has this many candidates dialled, chosen at random.
+    /// Schedules dials to `count` random candidates.
     fn need_any(&mut self, now: Instant, count: usize) {
         if count > 0 {
             let mut random = self.random.fork();
@@ -246,8 +257,8 @@ impl Neighbours {
             .map(|(key, _)| *key)
     }
 
-    /// Returns between half of this time and one and a half, so that daemons do not act in step.
-    fn about(&mut self, time: Duration) -> Duration {
+    /// Returns `time` with ±50% jitter, so that daemons do not act in lockstep.
+    fn jittered(&mut self, time: Duration) -> Duration {
         time.mul_f64(0.5 + self.random.f64())
     }
 }

@@ -1,14 +1,15 @@
-//! The hint that this machine gives at itself.
+//! This machine's hint: the signed record of its addresses that it sends to its neighbours.
 
 use std::net::IpAddr;
 
 use ed25519_dalek::SigningKey;
-use flotilla_messages::hint::{Hint, MAX_HOSTS, SignedHint, is_one_machine};
+use flotilla_messages::hint::{Hint, MAX_HOSTS, SignedHint, is_dialable_unicast};
 
-/// The number of addresses that are taken on the word of peers. The other places are for this machine's interfaces.
+/// How many of the hint's addresses may come from peers' observations. The rest are reserved for
+/// local interfaces.
 const MAX_SEEN_AT: usize = 2;
 
-/// This machine's hint, and what it is made of.
+/// This machine's current hint, and the addresses that it is built from.
 #[derive(Debug)]
 pub struct OwnHint {
     key: SigningKey,
@@ -20,7 +21,7 @@ pub struct OwnHint {
 }
 
 impl OwnHint {
-    /// Signs the first hint of a daemon, whose hosts are those of the machine's interfaces.
+    /// Signs a daemon's initial hint, whose hosts are the addresses of the local interfaces.
     pub fn new(key: SigningKey, mut hint: Hint) -> Self {
         let interfaces = hint.hosts.clone();
         hint.hosts.truncate(MAX_HOSTS);
@@ -42,7 +43,7 @@ impl OwnHint {
         self.interfaces.contains(&host)
     }
 
-    /// Takes the current addresses of this machine's interfaces.
+    /// Updates the addresses of this machine's interfaces.
     pub fn set_interfaces(&mut self, hosts: Vec<IpAddr>) {
         if hosts != self.interfaces {
             self.interfaces = hosts;
@@ -50,9 +51,9 @@ impl OwnHint {
         }
     }
 
-    /// Notes that a peer sees this machine at this address.
+    /// Records that a peer sees this machine at `host`.
     pub fn seen_at(&mut self, host: IpAddr) {
-        if is_one_machine(host) && !host.is_loopback() && !self.seen_at.contains(&host) {
+        if is_dialable_unicast(host) && !host.is_loopback() && !self.seen_at.contains(&host) {
             self.seen_at.insert(0, host);
             self.seen_at.truncate(MAX_SEEN_AT);
         }
@@ -60,7 +61,8 @@ impl OwnHint {
 
     /// Signs a new hint if the addresses have changed. Returns whether they have.
     pub fn renew(&mut self) -> bool {
-        // An address that has worked for one peer is likelier than that of a bridge for containers.
+        // Observed addresses come first: they are more likely to work than, say, the address of a
+        // container bridge.
         let mut hosts = self.seen_at.clone();
         hosts.extend(
             self.interfaces

@@ -1,10 +1,12 @@
-//! The search for trusted peers that have no link, and whose datagrams do not arrive.
+//! The search for trusted peers that have no link and that discovery cannot see.
 //!
-//! Such a peer is dialled at the addresses of its [entry](flotilla_net::trust::identity::AddressEntry), with growing
-//! pauses. Meanwhile the neighbours are asked in turn for a newer hint of it.
+//! Such a peer is dialled at the addresses in its
+//! [entry](flotilla_net::trust::identity::AddressEntry), with exponential backoff. Meanwhile the
+//! neighbours are asked, round-robin, for a newer hint.
 //!
-//! Invariant: whatever hints say, a host at which no link comes up is dialled on their word at most once in
-//! [`HOST_PAUSE`]. The thief of a key can make up any number of keys, whose hints all name one victim.
+//! Invariant: unless a link to it is established, hints cause at most one dial to a host per
+//! [`HOST_COOLDOWN`]. An attacker with a stolen key could otherwise create any number of keys whose
+//! hints all point at one victim.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -16,26 +18,27 @@ use flotilla_net::trust::identity::AddressEntry;
 
 use super::table::RegistryTable;
 
-/// The pause after the first failed dial; each further failure doubles it. After pairing, the first dial often comes a
-/// moment before the other side's approval.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause. A peer that cannot dial this machine is found this long after its return at the latest.
-const MAX_PAUSE: Duration = Duration::from_secs(60);
-/// The time for which a host is left alone after a dial on the word of a hint.
-pub const HOST_PAUSE: Duration = Duration::from_secs(5);
+/// The backoff after the first failed dial, doubled on each additional failure. It is short
+/// because, after pairing, the first dial often arrives just before the other side's approval.
+const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
+/// The maximum backoff. This bounds how long it takes to find a returning peer that cannot dial
+/// this machine.
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// The cooldown for a host after it was dialled because of a hint.
+pub const HOST_COOLDOWN: Duration = Duration::from_secs(5);
 /// The time between two requests for hints.
-const ASK_EVERY: Duration = Duration::from_secs(5);
+const HINT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of the search.
 #[derive(Debug, Default)]
 pub struct Search {
     random: fastrand::Rng,
     trusted: BTreeSet<Fingerprint>,
-    /// The trusted peers that are looked for.
+    /// The trusted peers that are being searched for.
     missing: BTreeMap<Fingerprint, Attempts>,
-    /// The hosts that are left alone, each with the end of its pause.
-    resting: BTreeMap<IpAddr, Instant>,
-    /// When hints are requested next; `None`: at once.
+    /// The hosts in cooldown, each with the time at which the cooldown expires.
+    cooldowns: BTreeMap<IpAddr, Instant>,
+    /// When to next request hints; `None` means immediately.
     next_request: Option<Instant>,
     /// The neighbour that was asked last.
     asked: Option<Fingerprint>,
@@ -49,7 +52,7 @@ struct Attempts {
 }
 
 impl Search {
-    /// Creates a search that knows no keys.
+    /// Creates a search with no trusted keys.
     pub fn new(seed: u64) -> Self {
         Self {
             random: fastrand::Rng::with_seed(seed),
@@ -62,7 +65,7 @@ impl Search {
         self.trusted.contains(&key)
     }
 
-    /// Begins to look for a key that has gained trust.
+    /// Starts searching for a newly trusted key.
     pub fn trust(&mut self, now: Instant, key: Fingerprint) {
         self.trusted.insert(key);
         self.next_request = None;
@@ -75,7 +78,7 @@ impl Search {
         self.missing.remove(&key);
     }
 
-    /// Has a trusted peer dialled without a pause, unless a dial is in progress.
+    /// Schedules an immediate dial to a trusted peer, unless one is in flight.
     pub fn begin(&mut self, now: Instant, key: Fingerprint) {
         if !self.trusts(key) {
             return;
@@ -85,27 +88,28 @@ impl Search {
         self.missing.insert(key, Attempts { due, failures: 0 });
     }
 
-    /// Ends the search for a peer: it has a link, or others take care of that.
+    /// Stops searching for a peer, because it is linked or is handled elsewhere.
     pub fn end(&mut self, key: Fingerprint) {
         self.missing.remove(&key);
     }
 
-    /// Notes a link to this host, which therefore wants to be dialled. The new neighbour may know of missing peers.
+    /// Records a link to `host`, which lifts the host's cooldown. Also requests hints right away,
+    /// since the new neighbour may have some for missing peers.
     pub fn linked(&mut self, key: Fingerprint, host: IpAddr) {
         self.end(key);
-        self.resting.remove(&host);
+        self.cooldowns.remove(&host);
         self.next_request = None;
     }
 
-    /// Notes that a dial of a trusted peer has failed, whoever began it.
+    /// Records a failed dial to a trusted peer, whether or not the search started it.
     pub fn failed(&mut self, now: Instant, key: Fingerprint) {
         if !self.trusts(key) {
             return;
         }
         let failures = self.missing.get(&key).map_or(0, |it| it.failures);
-        let pause = FIRST_PAUSE.saturating_mul(1 << failures.min(16));
+        let pause = INITIAL_BACKOFF.saturating_mul(1 << failures.min(16));
         let attempts = Attempts {
-            due: Some(now + pause.min(MAX_PAUSE)),
+            due: Some(now + pause.min(MAX_BACKOFF)),
             failures: failures.saturating_add(1),
         };
         self.missing.insert(key, attempts);
@@ -116,9 +120,9 @@ impl Search {
         self.missing.values().filter(|it| it.due.is_none()).count()
     }
 
-    /// Returns the peers whose pauses are over, the longest waiting first.
+    /// Returns the peers whose backoff has expired, longest waiting first.
     pub fn due(&mut self, now: Instant) -> Vec<Fingerprint> {
-        self.resting.retain(|_, until| *until > now);
+        self.cooldowns.retain(|_, until| *until > now);
         let mut due = Vec::new();
         for (key, attempts) in &self.missing {
             if let Some(time) = attempts.due.filter(|time| *time <= now) {
@@ -129,30 +133,32 @@ impl Search {
         due.into_iter().map(|(_, key)| key).collect()
     }
 
-    /// Returns the addresses of an entry that may be dialled now, and counts them as dialled.
+    /// Returns the addresses of an entry that may be dialled now, and starts the cooldown for the
+    /// hinted ones.
     pub fn take_addresses(&mut self, now: Instant, entry: &AddressEntry) -> Vec<SocketAddr> {
         let mut addresses = entry.reached.clone();
         for address in &entry.hinted {
-            let is_resting = self
-                .resting
+            let is_cooling_down = self
+                .cooldowns
                 .get(&address.ip())
                 .is_some_and(|until| *until > now);
-            if !is_resting && !addresses.contains(address) {
-                self.resting.insert(address.ip(), now + HOST_PAUSE);
+            if !is_cooling_down && !addresses.contains(address) {
+                self.cooldowns.insert(address.ip(), now + HOST_COOLDOWN);
                 addresses.push(*address);
             }
         }
         addresses
     }
 
-    /// Notes that a missing peer is being dialled.
+    /// Records that a missing peer is being dialled.
     pub fn dialled(&mut self, key: Fingerprint) {
         if let Some(attempts) = self.missing.get_mut(&key) {
             attempts.due = None;
         }
     }
 
-    /// Returns the neighbour to ask for hints now, with the serials that are known here.
+    /// If a request for hints is due, returns the neighbour to ask, and the hint serials known here
+    /// for a sample of the missing peers.
     pub fn request(
         &mut self,
         now: Instant,
@@ -161,7 +167,7 @@ impl Search {
         if self.missing.is_empty() || self.next_request.is_some_and(|due| due > now) {
             return None;
         }
-        self.next_request = Some(now + ASK_EVERY);
+        self.next_request = Some(now + HINT_REQUEST_INTERVAL);
         let neighbours = table.linked();
         let next = neighbours.iter().find(|key| Some(**key) > self.asked);
         let neighbour = *next.or(neighbours.first())?;
@@ -169,7 +175,7 @@ impl Search {
         let issuers = self.random.choose_multiple(self.missing.keys(), MAX_HINTS);
         let known = |issuer: &Fingerprint| Serial {
             issuer: *issuer,
-            serial: table.get(issuer).map_or(0, |seen| seen.entry.serial),
+            serial: table.get(issuer).map_or(0, |record| record.entry.serial),
         };
         Some((neighbour, issuers.into_iter().map(known).collect()))
     }

@@ -1,4 +1,4 @@
-//! The reports about each peer, from discovery, links and runners.
+//! The table of peers, built from reports by discovery, links and runners.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use flotilla_messages::port::status::Load;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Hello;
 use flotilla_net::canonical;
-use flotilla_net::membership::{Peer, Why};
+use flotilla_net::membership::{GoneReason, Peer};
 use flotilla_net::trust::identity::AddressEntry;
 
 /// Maximum number of remembered peers that are not present, and have no entry in the address book.
@@ -23,32 +23,33 @@ const MAX_GONE: usize = 1024;
 pub struct PeerRecord {
     /// The peer as discovery last reported it, from its datagrams.
     pub peer: Option<Peer>,
-    /// Why it is no longer on the network; `None` if it is, or never was.
-    pub gone: Option<Why>,
-    /// The peer's name and addresses, as they are kept on disk. Only a key that is or was trusted has any.
+    /// Why the peer is no longer on the network; `None` if it still is, or never was.
+    pub gone: Option<GoneReason>,
+    /// The peer's name and addresses, as saved on disk. Empty unless the key is or was trusted.
     pub entry: AddressEntry,
-    /// The peer's latest hint since this daemon has started; verified.
+    /// The latest verified hint received for the peer since this daemon started.
     pub hint: Option<SignedHint>,
-    /// The address of its current or last link, and its Hello there.
+    /// The address and Hello of the peer's current or last link.
     pub hello: Option<(SocketAddr, Hello)>,
     /// The state of its links, as shown to users; `None` instead of [`LinkView::None`].
     pub link: Option<LinkView>,
-    /// Whether it has refused this machine's key since a link was last up. Unlike `link`, this outlasts the next dial.
+    /// Whether the peer has rejected this machine's key since a link was last up. Unlike `link`,
+    /// this survives the next dial.
     pub has_refused: bool,
     /// The load that the peer has reported.
     pub load: Option<Load>,
     /// The peer's speed as reported by runners, in thousandths of one slot of this machine.
     pub performance: Option<u32>,
-    /// The peer's last refusal of a run, as reported by runners.
+    /// The peer's most recent rejection of a run, as reported by runners.
     pub refusal: Option<RunRefusal>,
-    /// The address of its Work port when that was checked last, and why the port did not answer.
+    /// The last checked address of the peer's Work port, and the error if it did not answer.
     pub checked: Option<(SocketAddr, Option<String>)>,
     /// When this record was last changed.
     changed: Option<Instant>,
 }
 
 impl PeerRecord {
-    /// Creates the record of a peer of which only the address book knows.
+    /// Creates a record for a peer that is known only from the address book.
     pub fn from_entry(entry: AddressEntry) -> Self {
         Self {
             entry,
@@ -56,7 +57,8 @@ impl PeerRecord {
         }
     }
 
-    /// Records that the peer has refused a run at this time, in seconds since 1970, or else that it has run a test.
+    /// Records that the peer rejected a run at `time` (in seconds since 1970) or, without a
+    /// `refusal`, that it ran a test.
     pub fn served(&mut self, time: u64, refusal: Option<String>) {
         if let Some(reason) = refusal {
             let in_a_row = self
@@ -73,7 +75,7 @@ impl PeerRecord {
         }
     }
 
-    /// Returns what the peer calls itself, or did when it was last heard of.
+    /// Returns the peer's last self-reported name.
     pub fn name(&self) -> Option<String> {
         let announced = self.peer.as_ref().map(|peer| peer.presence.label.name);
         let greeted = self.hello.as_ref().map(|(_, hello)| &hello.name);
@@ -83,7 +85,7 @@ impl PeerRecord {
             .filter(|name| !name.is_empty())
     }
 
-    /// Returns the peer as discovery knows it, as long as its datagrams arrive.
+    /// Returns discovery's data for the peer, unless its datagrams have stopped.
     pub fn announced(&self) -> Option<&Peer> {
         if self.gone.is_some() {
             return None;
@@ -91,7 +93,7 @@ impl PeerRecord {
         self.peer.as_ref()
     }
 
-    /// Whether the address book has anything of the peer.
+    /// Whether the peer has an address book entry.
     pub fn has_entry(&self) -> bool {
         self.entry != AddressEntry::default()
     }
@@ -101,12 +103,12 @@ impl PeerRecord {
         self.is_linked() || self.is_spare() || self.announced().is_some()
     }
 
-    /// Whether the state of its link is still shown while the peer is dialled.
-    pub fn outlasts_dials(&self) -> bool {
+    /// Whether the current link state should stay visible while the peer is being dialled.
+    pub fn keeps_state_while_dialling(&self) -> bool {
         matches!(self.link, Some(LinkView::Spare | LinkView::Down { .. }))
     }
 
-    /// Returns the number of tests that the peer runs at a time.
+    /// Returns the number of tests that the peer runs concurrently.
     pub fn jobs(&self) -> Option<u16> {
         let heard = self.peer.as_ref().map(|peer| peer.presence.jobs);
         let greeted = self
@@ -120,27 +122,28 @@ impl PeerRecord {
         }
     }
 
-    /// Whether a link to the peer is up, so that work could be agreed on.
+    /// Whether a link to the peer is up.
     pub fn is_linked(&self) -> bool {
         matches!(self.link, Some(LinkView::Up { .. }))
     }
 
-    /// Whether the peer has no link only because links are bounded.
+    /// Whether the peer is spare: it has no link only because the number of links is limited.
     pub fn is_spare(&self) -> bool {
         self.link == Some(LinkView::Spare)
     }
 
-    /// Whether a link has shown that the peer trusts this machine, and it has not refused one since.
+    /// Whether a link has shown that the peer trusts this machine, and the peer has not rejected
+    /// one since.
     pub fn has_accepted(&self) -> bool {
         self.hello.is_some() && !self.has_refused
     }
 
-    /// Forgets that the peer was spare.
-    pub fn unspare(&mut self) {
+    /// Clears the peer's spare state.
+    pub fn clear_spare(&mut self) {
         self.link.take_if(|link| *link == LinkView::Spare);
     }
 
-    /// Returns the addresses of its Status port that datagrams or links have shown, the likeliest first.
+    /// Returns the Status port addresses learned from datagrams or links, most likely first.
     pub fn status_addresses(&self) -> Vec<SocketAddr> {
         let mut addresses = Vec::new();
         let heard = self
@@ -155,15 +158,15 @@ impl PeerRecord {
         addresses
     }
 
-    /// Whether the peer has dialled its current or last link, as far as is known.
-    pub fn has_dialled(&self) -> bool {
+    /// Whether the current or last link is known to have been dialled by the peer.
+    pub fn was_dialled_by_peer(&self) -> bool {
         match (&self.hello, &self.hint) {
             (Some((address, _)), Some(signed)) => address.port() != signed.hint.status_port,
             _ => false,
         }
     }
 
-    /// Returns the number of its Work port, from the later of its datagram and its hint.
+    /// Returns the Work port's number, from the peer's datagram or hint, whichever is newer.
     fn work_port(&self) -> Option<u16> {
         let heard = self.peer.as_ref().map(|peer| &peer.presence);
         let hinted = self.hint.as_ref().map(|signed| &signed.hint);
@@ -174,8 +177,9 @@ impl PeerRecord {
         }
     }
 
-    /// Returns the address of its Work port: on the host of its link, or otherwise where it was last heard or reached.
-    /// Anybody can repeat a datagram, so of the hosts of a spare peer, that of its last link comes first.
+    /// Returns the Work port's address: on the host of the peer's link, or else where it was last
+    /// seen or reached. Anyone can replay a datagram, so for a spare peer the host of its last link
+    /// takes precedence.
     pub fn work_address(&self) -> Option<SocketAddr> {
         let is_heard = |at: &SocketAddr| {
             let hosts = self.announced().map(|peer| &peer.addresses);
@@ -194,88 +198,89 @@ impl PeerRecord {
 /// All peers about which anything was reported.
 #[derive(Debug, Default)]
 pub struct RegistryTable {
-    seen: BTreeMap<Fingerprint, PeerRecord>,
-    /// The peers that may be forgotten, by the time of their last change.
+    records: BTreeMap<Fingerprint, PeerRecord>,
+    /// The peers that may be evicted, ordered by the time of their last change.
     absent: BTreeSet<(Option<Instant>, Fingerprint)>,
 }
 
 impl RegistryTable {
     /// Returns all peers in the order of their fingerprints.
     pub fn iter(&self) -> impl Iterator<Item = (&Fingerprint, &PeerRecord)> {
-        self.seen.iter()
+        self.records.iter()
     }
 
     /// Returns the number of records.
     pub(super) fn len(&self) -> usize {
-        self.seen.len()
+        self.records.len()
     }
 
     /// Returns the keys of the peers that have a link, in order.
     pub fn linked(&self) -> Vec<Fingerprint> {
-        let linked = self.seen.iter().filter(|(_, seen)| seen.is_linked());
+        let linked = self.records.iter().filter(|(_, record)| record.is_linked());
         linked.map(|(key, _)| *key).collect()
     }
 
     /// Returns the record of one peer.
     pub fn get(&self, key: &Fingerprint) -> Option<&PeerRecord> {
-        self.seen.get(key)
+        self.records.get(key)
     }
 
-    /// Changes the record of one peer. Discovery limits how many peers are present, and trust limits how many are
-    /// linked or have entries. Of all others, only those that changed most recently are kept.
+    /// Updates a peer's record. Discovery bounds the number of present peers, and trust bounds the
+    /// number that are linked or have entries. Of the rest, only the most recently changed are
+    /// kept.
     pub fn change(&mut self, now: Instant, key: Fingerprint, change: impl FnOnce(&mut PeerRecord)) {
-        let seen = self.seen.entry(key).or_default();
-        self.absent.remove(&(seen.changed, key));
-        change(seen);
-        seen.changed = Some(now);
-        if !seen.is_present() && !seen.has_entry() {
-            self.absent.insert((seen.changed, key));
+        let record = self.records.entry(key).or_default();
+        self.absent.remove(&(record.changed, key));
+        change(record);
+        record.changed = Some(now);
+        if !record.is_present() && !record.has_entry() {
+            self.absent.insert((record.changed, key));
         }
         if self.absent.len() > MAX_GONE
             && let Some((_, oldest)) = self.absent.pop_first()
         {
-            self.seen.remove(&oldest);
+            self.records.remove(&oldest);
         }
     }
 
-    /// Returns the keys to show, sorted: all that are `certain` or linked, and the most recently changed others as long
-    /// as there are no more than `capacity` in all.
+    /// Returns the keys to display, sorted: all keys in `required` and all linked ones, plus the
+    /// most recently changed others, up to a total of `capacity`.
     pub fn shown(
         &self,
-        mut certain: BTreeSet<Fingerprint>,
+        mut required: BTreeSet<Fingerprint>,
         capacity: usize,
     ) -> BTreeSet<Fingerprint> {
-        certain.extend(self.linked());
+        required.extend(self.linked());
         let mut others: Vec<_> = self
-            .seen
+            .records
             .iter()
-            .filter(|(key, _)| !certain.contains(key))
+            .filter(|(key, _)| !required.contains(key))
             .collect();
-        others.sort_by_key(|(_, seen)| Reverse(seen.changed));
-        others.truncate(capacity.saturating_sub(certain.len()));
-        certain.extend(others.into_iter().map(|(key, _)| *key));
-        certain
+        others.sort_by_key(|(_, record)| Reverse(record.changed));
+        others.truncate(capacity.saturating_sub(required.len()));
+        required.extend(others.into_iter().map(|(key, _)| *key));
+        required
     }
 
-    /// Takes the complete list of present peers from discovery. Peers that are not in the list count as gone, and
-    /// are returned.
+    /// Applies the complete list of present peers from discovery. Peers that are not in the list
+    /// are marked as gone and returned.
     pub fn replace_present(&mut self, now: Instant, peers: Vec<Peer>) -> BTreeSet<Fingerprint> {
         let heard = self
-            .seen
+            .records
             .iter()
-            .filter(|(_, seen)| seen.announced().is_some());
+            .filter(|(_, record)| record.announced().is_some());
         let mut missing: BTreeSet<Fingerprint> = heard.map(|(key, _)| *key).collect();
         for peer in peers {
             missing.remove(&peer.fingerprint);
-            self.change(now, peer.fingerprint, |seen| {
-                seen.gone = None;
-                seen.peer = Some(peer);
+            self.change(now, peer.fingerprint, |record| {
+                record.gone = None;
+                record.peer = Some(peer);
             });
         }
         for key in &missing {
-            self.change(now, *key, |seen| {
-                seen.gone = Some(Why::Silent);
-                seen.unspare();
+            self.change(now, *key, |record| {
+                record.gone = Some(GoneReason::Silent);
+                record.clear_spare();
             });
         }
         missing
@@ -296,12 +301,12 @@ mod tests {
     fn recently_departed_and_linked_peers_are_remembered() {
         let mut table = RegistryTable::default();
         let start = Instant::now();
-        table.change(start, key(0), |seen| {
-            seen.link = Some(LinkView::Up { suspected: false });
+        table.change(start, key(0), |record| {
+            record.link = Some(LinkView::Up { suspected: false });
         });
         for number in 1..3000 {
             let now = start + std::time::Duration::from_millis(number.into());
-            table.change(now, key(number), |seen| seen.performance = Some(1000));
+            table.change(now, key(number), |record| record.performance = Some(1000));
         }
         assert_eq!(table.iter().count(), MAX_GONE + 1);
         assert!(table.get(&key(0)).is_some() && table.get(&key(2999)).is_some());

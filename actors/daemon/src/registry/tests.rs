@@ -10,10 +10,10 @@ use flotilla_messages::port::status::Load;
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
 use flotilla_messages::{Fingerprint, Presence};
 use flotilla_net::discovery::{Notice, OwnState};
-use flotilla_net::membership::{Contact, Peer, Why};
+use flotilla_net::membership::{Contact, GoneReason, Peer};
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{
-    Command, GetStandings, Ledger, Policy, TrustOrder, TrustStore, TrustedKeys,
+    Command, GetTrustSnapshot, PersistentTrust, Policy, TrustOrder, TrustStore, TrustedKeys,
 };
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
@@ -30,7 +30,7 @@ use crate::status::{self, LinkReport};
 #[derive(Debug, PartialEq)]
 enum Request {
     DialPeer(Fingerprint, Vec<SocketAddr>),
-    Doubt(Fingerprint),
+    Unresponsive(Fingerprint),
 }
 
 struct Links(UnboundedSender<Request>);
@@ -45,7 +45,7 @@ impl Handler<status::Input> for Links {
     fn handle(&mut self, input: status::Input, _: &mut Self::Context) {
         let request = match input {
             status::Input::Dial { key, addresses } => Request::DialPeer(key, addresses),
-            status::Input::Doubt(key) => Request::Doubt(key),
+            status::Input::Unresponsive(key) => Request::Unresponsive(key),
             _ => return,
         };
         let _ = self.0.send(request);
@@ -83,7 +83,7 @@ impl Host {
         let (sender, heard) = unbounded_channel();
         let links = Links(sender).start();
         let (ending, _) = unbounded_channel();
-        let ledger = Ledger::open(&home, Policy::default(), unix_seconds())
+        let persistent_trust = PersistentTrust::open(&home, Policy::default(), unix_seconds())
             .unwrap()
             .0;
         let trusted = TrustedKeys::default();
@@ -91,7 +91,7 @@ impl Host {
         let decisions = vec![registry.address().recipient()];
         let watch = |name| DeathWatch::new(name, ending.clone());
         let trust = TrustStore::new(
-            ledger,
+            persistent_trust,
             trusted.clone(),
             links.clone().recipient(),
             decisions,
@@ -100,7 +100,7 @@ impl Host {
         .start();
         let approve = Command::Approve(secret().verifying_key().to_bytes());
         trust.send(approve).await.unwrap().unwrap();
-        trust.send(GetStandings).await.unwrap();
+        trust.send(GetTrustSnapshot).await.unwrap();
         let core = RegistryCore::new(
             SUPPORTED_VERSIONS,
             OwnState::new(1),
@@ -251,7 +251,7 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
     assert!(view.load.is_none() && view.platform.is_some());
     host.notice(Notice::Gone {
         fingerprint: friend(),
-        why: Why::Silent,
+        why: GoneReason::Silent,
     })
     .await;
     assert!(!host.view(friend()).await.present);
@@ -264,7 +264,10 @@ async fn a_restarted_peer_keeps_nothing_from_its_last_link() {
 async fn reports_of_runners_reach_links_and_users() {
     let mut host = Host::new().await;
     host.registry.send(Unresponsive(friend())).await.unwrap();
-    assert_eq!(host.heard.recv().await, Some(Request::Doubt(friend())));
+    assert_eq!(
+        host.heard.recv().await,
+        Some(Request::Unresponsive(friend()))
+    );
     host.registry
         .send(Input::Performance {
             key: friend(),

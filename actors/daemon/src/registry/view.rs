@@ -1,4 +1,4 @@
-//! How a peer is shown to users, with the reason if it is not usable.
+//! Builds the user-facing view of a peer, including the reason why it is unusable.
 
 use std::time::Instant;
 
@@ -6,8 +6,8 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
-use flotilla_net::membership::Why;
-use flotilla_net::trust::{DistrustReason, Revoked, Standing};
+use flotilla_net::membership::GoneReason;
+use flotilla_net::trust::{DistrustReason, Revoked, TrustStatus};
 use flotilla_os::date;
 
 use super::table::{PeerRecord, RegistryTable};
@@ -17,11 +17,11 @@ use super::table::{PeerRecord, RegistryTable};
 pub struct Viewpoint<'a> {
     /// The current time.
     pub now: Instant,
-    /// The protocol versions that this machine speaks.
+    /// The protocol versions that this machine supports.
     pub versions: Versions,
     /// This machine's own key.
     pub own: Fingerprint,
-    /// The other machines, for their names; `None` if no daemon runs.
+    /// The peer table, used to look up names; `None` if no daemon is running.
     pub others: Option<&'a RegistryTable>,
 }
 
@@ -31,26 +31,26 @@ struct Unusable {
     remedy: Option<String>,
 }
 
-/// Creates the view of one peer from its record and its standing.
+/// Creates the view of a peer from its record and its trust status.
 pub fn view(
     key: Fingerprint,
-    seen: Option<&PeerRecord>,
-    standing: Option<&Standing>,
+    record: Option<&PeerRecord>,
+    trust_status: Option<&TrustStatus>,
     from: Viewpoint<'_>,
 ) -> PeerView {
     let nothing = PeerRecord::default();
-    let seen = seen.unwrap_or(&nothing);
-    let peer = seen.peer.as_ref();
-    let hello = seen.hello.as_ref().map(|(_, hello)| hello);
-    let chain = standing
-        .and_then(|standing| standing.trust.as_deref().ok())
+    let record = record.unwrap_or(&nothing);
+    let peer = record.peer.as_ref();
+    let hello = record.hello.as_ref().map(|(_, hello)| hello);
+    let chain = trust_status
+        .and_then(|trust_status| trust_status.trust.as_deref().ok())
         .unwrap_or_default();
     let heard = peer.map(|peer| from.now.saturating_duration_since(peer.last_heard));
-    let unusable = unusable(key, seen, standing, from);
+    let unusable = unusable(key, record, trust_status, from);
     PeerView {
         fingerprint: key,
-        address: seen.work_address().map(|address| address.to_string()),
-        jobs: seen.jobs(),
+        address: record.work_address().map(|address| address.to_string()),
+        jobs: record.jobs(),
         platform: hello.map(|hello| {
             format!(
                 "{} {}",
@@ -59,34 +59,38 @@ pub fn view(
             )
         }),
         software: hello.map(|hello| untrusted_text(&hello.software, NAME)),
-        load: if seen.is_linked() { seen.load } else { None },
+        load: if record.is_linked() {
+            record.load
+        } else {
+            None
+        },
         chain: chain.to_vec(),
-        trusts_me: trusts_me(seen, standing).unwrap_or_default().to_vec(),
-        barred: standing.is_some_and(|standing| standing.barred),
-        revocation: standing.and_then(|standing| revocation(standing, from)),
+        trusts_me: trusts_me(record, trust_status).unwrap_or_default().to_vec(),
+        barred: trust_status.is_some_and(|trust_status| trust_status.barred),
+        revocation: trust_status.and_then(|trust_status| revocation(trust_status, from)),
         heard: heard.map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)),
-        present: seen.is_present(),
-        link: seen.link.clone().unwrap_or(LinkView::None),
+        present: record.is_present(),
+        link: record.link.clone().unwrap_or(LinkView::None),
         remedy: unusable
             .as_ref()
             .and_then(|unusable| unusable.remedy.clone()),
         obstacle: unusable.map(|unusable| unusable.reason),
-        refusal: seen.refusal.clone(),
-        performance: seen.performance,
-        name: seen.name(),
-        first_name: seen.entry.first_name.clone(),
+        refusal: record.refusal.clone(),
+        performance: record.performance,
+        name: record.name(),
+        first_name: record.entry.first_name.clone(),
     }
 }
 
 /// Returns who has revoked a peer and when, as far as is known.
-fn revocation(standing: &Standing, from: Viewpoint<'_>) -> Option<String> {
-    let Some(Revoked { by, time }) = standing.revoked else {
-        return standing.barred.then(|| "revoked here".to_owned());
+fn revocation(trust_status: &TrustStatus, from: Viewpoint<'_>) -> Option<String> {
+    let Some(Revoked { by, time }) = trust_status.revoked else {
+        return trust_status.barred.then(|| "revoked here".to_owned());
     };
     if by == from.own {
         return Some(format!("revoked here on {}", date(time)));
     }
-    // The digits are always shown, because a machine can take the name of another one.
+    // Always show the fingerprint, because a machine can claim another machine's name.
     Some(
         match from.others.and_then(|others| others.get(&by)?.name()) {
             Some(name) => format!("revoked by {name} ({}) on {}", by.short(), date(time)),
@@ -96,43 +100,49 @@ fn revocation(standing: &Standing, from: Viewpoint<'_>) -> Option<String> {
 }
 
 /// Returns the chain by which the peer trusts this machine, as far as is known.
-fn trusts_me<'a>(seen: &PeerRecord, standing: Option<&'a Standing>) -> Option<&'a [Fingerprint]> {
-    // A peer that has refused this machine may have issued a statement since that was not received.
-    if seen.has_refused {
+fn trusts_me<'a>(
+    record: &PeerRecord,
+    trust_status: Option<&'a TrustStatus>,
+) -> Option<&'a [Fingerprint]> {
+    // A peer that rejected this machine may have issued a newer statement that has not arrived
+    // here, so the known chain cannot be relied on.
+    if record.has_refused {
         return None;
     }
-    standing?.trusts_me.as_deref()
+    trust_status?.trusts_me.as_deref()
 }
 
-/// Returns the first obstacle that a user has to remove before this peer can be used; `None` if it can be used.
+/// Returns the first obstacle that a user has to remove before this peer can be used; `None` if it
+/// can be used.
 fn unusable(
     key: Fingerprint,
-    seen: &PeerRecord,
-    standing: Option<&Standing>,
+    record: &PeerRecord,
+    trust_status: Option<&TrustStatus>,
     from: Viewpoint<'_>,
 ) -> Option<Unusable> {
-    match standing.map(|standing| &standing.trust) {
+    match trust_status.map(|trust_status| &trust_status.trust) {
         Some(Ok(_)) => {}
         Some(Err(DistrustReason::Barred | DistrustReason::RevokedBy(_))) => {
-            let known = standing.and_then(|standing| revocation(standing, from));
-            return because(known.as_deref().unwrap_or("revoked"));
+            let known = trust_status.and_then(|trust_status| revocation(trust_status, from));
+            return without_remedy(known.as_deref().unwrap_or("revoked"));
         }
-        // The machine of this key may have a new key by now, and approving this one would not help.
+        // The machine may have a new key by now, so approving this one might not help.
         None | Some(Err(DistrustReason::NotApproved))
-            if matches!(seen.gone, Some(Why::Goodbye | Why::Silent)) =>
+            if matches!(record.gone, Some(GoneReason::Goodbye | GoneReason::Silent)) =>
         {
-            return because("not trusted, and no longer on the network");
+            return without_remedy("not trusted, and no longer on the network");
         }
         Some(Err(why)) => {
-            let trusts_me = standing.is_some_and(|standing| standing.trusts_me.is_some());
+            let trusts_me =
+                trust_status.is_some_and(|trust_status| trust_status.trusts_me.is_some());
             return Some(untrusted(key, why, trusts_me));
         }
         None => return Some(untrusted(key, &DistrustReason::NotApproved, false)),
     }
-    if let Some(peer) = seen.announced() {
+    if let Some(peer) = record.announced() {
         let (oldest, newest) = peer.presence.protocol;
         let theirs = Versions { oldest, newest };
-        if from.versions.meet(theirs).is_none() {
+        if from.versions.negotiate(theirs).is_none() {
             let reason = format!(
                 "speaks protocol version {theirs}, this machine {}",
                 from.versions
@@ -143,25 +153,25 @@ fn unusable(
             });
         }
     }
-    match (&seen.link, &seen.gone) {
-        (Some(LinkView::Up { suspected: true }), _) => because("not responding"),
+    match (&record.link, &record.gone) {
+        (Some(LinkView::Up { suspected: true }), _) => without_remedy("not responding"),
         (Some(LinkView::Spare), _)
-            if !seen.has_accepted() && trusts_me(seen, standing).is_none() =>
+            if !record.has_accepted() && trusts_me(record, trust_status).is_none() =>
         {
-            because("not known to trust this machine")
+            without_remedy("not known to trust this machine")
         }
-        (Some(LinkView::Up { .. } | LinkView::Spare), _) => unfit(seen),
-        (_, Some(Why::Goodbye)) => because("left the network"),
+        (Some(LinkView::Up { .. } | LinkView::Spare), _) => unfit(record),
+        (_, Some(GoneReason::Goodbye)) => without_remedy("left the network"),
         (
             Some(LinkView::Down {
                 cause: LinkFailure::Distrust,
                 ..
             }),
             _,
-        ) => Some(refusing(seen, standing, from.own)),
-        (_, Some(Why::Silent)) => because("no longer seen on the network"),
-        (_, Some(Why::Crowded)) => because("dropped: too many unknown peers"),
-        (Some(LinkView::Dialling), None) => because("connecting"),
+        ) => Some(refusing(record, trust_status, from.own)),
+        (_, Some(GoneReason::Silent)) => without_remedy("no longer seen on the network"),
+        (_, Some(GoneReason::Crowded)) => without_remedy("dropped: too many unknown peers"),
+        (Some(LinkView::Dialling), None) => without_remedy("connecting"),
         (
             Some(LinkView::Down {
                 reason,
@@ -169,8 +179,8 @@ fn unusable(
             }),
             None,
         ) => {
-            // Datagrams show that a peer is switched on.
-            let remedy = if seen.peer.is_some() {
+            // Receiving its datagrams proves that the peer is running.
+            let remedy = if record.peer.is_some() {
                 FIREWALL
             } else {
                 OUT_OF_REACH
@@ -180,16 +190,18 @@ fn unusable(
                 remedy: Some(remedy.to_owned()),
             })
         }
-        (Some(LinkView::Down { reason, .. }), None) => because(&format!("not connected: {reason}")),
-        (Some(LinkView::None) | None, None) if seen.peer.is_none() => {
-            because("not seen on the network")
+        (Some(LinkView::Down { reason, .. }), None) => {
+            without_remedy(&format!("not connected: {reason}"))
         }
-        (Some(LinkView::None) | None, None) => because("not connected yet"),
+        (Some(LinkView::None) | None, None) if record.peer.is_none() => {
+            without_remedy("not seen on the network")
+        }
+        (Some(LinkView::None) | None, None) => without_remedy("not connected yet"),
     }
 }
 
 /// Returns an obstacle for which there is no remedy.
-fn because(reason: &str) -> Option<Unusable> {
+fn without_remedy(reason: &str) -> Option<Unusable> {
     Some(Unusable {
         reason: reason.to_owned(),
         remedy: None,
@@ -197,26 +209,26 @@ fn because(reason: &str) -> Option<Unusable> {
 }
 
 /// Returns why a peer that is linked or spare cannot run tests; `None` if it can.
-fn unfit(seen: &PeerRecord) -> Option<Unusable> {
-    // The first message about its Work port is still on its way.
-    if seen.work_address().is_none() {
-        return because("connecting");
+fn unfit(record: &PeerRecord) -> Option<Unusable> {
+    // The hint with the peer's Work port has not arrived yet.
+    if record.work_address().is_none() {
+        return without_remedy("connecting");
     }
-    if seen.jobs() == Some(0) {
-        return because("offers no job slots");
+    if record.jobs() == Some(0) {
+        return without_remedy("offers no job slots");
     }
-    if seen.load.is_some_and(|load| load.draining) {
-        return because("draining");
+    if record.load.is_some_and(|load| load.draining) {
+        return without_remedy("draining");
     }
-    let Some((address, Some(failure))) = &seen.checked else {
+    let Some((address, Some(failure))) = &record.checked else {
         return None;
     };
-    // Only the ports of neighbours are checked again.
-    if !seen.is_linked() {
+    // Only neighbours' ports are rechecked, so for other peers the failure may be stale.
+    if !record.is_linked() {
         return None;
     }
     let silence = format!("TCP port {} does not answer ({failure})", address.port());
-    let (reason, remedy) = if seen.has_dialled() && seen.announced().is_none() {
+    let (reason, remedy) = if record.was_dialled_by_peer() && record.announced().is_none() {
         (format!("reaches this machine, but its {silence}"), ONE_WAY)
     } else {
         (silence, FIREWALL)
@@ -227,10 +239,10 @@ fn unfit(seen: &PeerRecord) -> Option<Unusable> {
     })
 }
 
-/// Returns the obstacle of a peer that has refused this machine's key.
-fn refusing(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerprint) -> Unusable {
-    // This machine may have been revoked, so an approval is not advised.
-    if trusted_before(seen, standing, own) {
+/// Returns the obstacle for a peer that has rejected this machine's key.
+fn refusing(record: &PeerRecord, trust_status: Option<&TrustStatus>, own: Fingerprint) -> Unusable {
+    // This machine may have been revoked, so do not suggest approving it.
+    if trusted_before(record, trust_status, own) {
         return Unusable {
             reason: "no longer trusts this machine".to_owned(),
             remedy: None,
@@ -242,18 +254,23 @@ fn refusing(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerprint) ->
     }
 }
 
-/// Whether the peer has trusted this machine: a link was up, which needs trust on both sides, or its last known statement
-/// approves this machine.
-fn trusted_before(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerprint) -> bool {
-    seen.hello.is_some()
-        || standing.is_some_and(|standing| standing.trusts_me.as_deref() == Some(&[own]))
+/// Whether the peer used to trust this machine: either a link was up, which requires mutual trust,
+/// or its last known statement approves this machine.
+fn trusted_before(
+    record: &PeerRecord,
+    trust_status: Option<&TrustStatus>,
+    own: Fingerprint,
+) -> bool {
+    record.hello.is_some()
+        || trust_status
+            .is_some_and(|trust_status| trust_status.trusts_me.as_deref() == Some(&[own]))
 }
 
 /// The remedy if datagrams of a peer arrive, but its TCP port does not answer.
 const FIREWALL: &str = "a firewall may be blocking it";
 /// The remedy if only the peer can open connections.
 const ONE_WAY: &str = "it may be behind NAT or a firewall; it can still use this machine";
-/// The remedy if nothing at all comes from a peer.
+/// The remedy if nothing at all is received from a peer.
 const OUT_OF_REACH: &str = "it may be off, or behind NAT or a firewall";
 
 fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Unusable {
@@ -303,8 +320,8 @@ mod tests {
         }
     }
 
-    fn trusted() -> Standing {
-        Standing {
+    fn trusted() -> TrustStatus {
+        TrustStatus {
             key: KEY,
             trust: Ok(vec![KEY]),
             trusts_me: None,
@@ -342,16 +359,16 @@ mod tests {
         }
     }
 
-    fn seen(link: Option<LinkView>, gone: Option<Why>) -> PeerRecord {
-        let mut seen = PeerRecord::default();
-        seen.peer = Some(heard());
-        seen.link = link;
-        seen.gone = gone;
-        seen
+    fn record(link: Option<LinkView>, gone: Option<GoneReason>) -> PeerRecord {
+        let mut record = PeerRecord::default();
+        record.peer = Some(heard());
+        record.link = link;
+        record.gone = gone;
+        record
     }
 
-    fn obstacle_of(seen: &PeerRecord, standing: Option<&Standing>) -> Option<String> {
-        view(KEY, Some(seen), standing, here()).obstacle
+    fn obstacle_of(record: &PeerRecord, trust_status: Option<&TrustStatus>) -> Option<String> {
+        view(KEY, Some(record), trust_status, here()).obstacle
     }
 
     #[test]
@@ -366,16 +383,16 @@ mod tests {
         let cases = [
             (up(false), None, None),
             (up(true), None, Some("not responding")),
-            (up(false), Some(Why::Goodbye), None),
-            (down(), Some(Why::Goodbye), Some("left the network")),
+            (up(false), Some(GoneReason::Goodbye), None),
+            (down(), Some(GoneReason::Goodbye), Some("left the network")),
             (
                 down(),
-                Some(Why::Silent),
+                Some(GoneReason::Silent),
                 Some("no longer seen on the network"),
             ),
             (
                 None,
-                Some(Why::Crowded),
+                Some(GoneReason::Crowded),
                 Some("dropped: too many unknown peers"),
             ),
             (Some(LinkView::Dialling), None, Some("connecting")),
@@ -390,7 +407,7 @@ mod tests {
         for (link, gone, words) in cases {
             let case = format!("{link:?} {gone:?}");
             assert_eq!(
-                obstacle_of(&seen(link, gone), Some(&trusted())).as_deref(),
+                obstacle_of(&record(link, gone), Some(&trusted())).as_deref(),
                 words,
                 "{case}"
             );
@@ -399,10 +416,11 @@ mod tests {
         assert_eq!(unheard.as_deref(), Some("not seen on the network"));
     }
 
-    /// Regression: such a peer was shown as usable but had no address, and runners ignored it silently.
+    /// Regression: such a peer was shown as usable but had no address, and runners ignored it
+    /// silently.
     #[test]
     fn a_peer_that_dialled_before_it_was_heard_cannot_be_used_yet() {
-        let mut dialled = seen(Some(LinkView::Up { suspected: false }), None);
+        let mut dialled = record(Some(LinkView::Up { suspected: false }), None);
         dialled.peer = None;
         let shown = view(KEY, Some(&dialled), Some(&trusted()), here());
         assert_eq!(shown.address, None);
@@ -411,16 +429,16 @@ mod tests {
 
     #[test]
     fn remedies_include_the_command() {
-        let remedy = |seen: &PeerRecord, standing: Option<&Standing>| {
-            view(KEY, Some(seen), standing, here()).remedy
+        let remedy = |record: &PeerRecord, trust_status: Option<&TrustStatus>| {
+            view(KEY, Some(record), trust_status, here()).remedy
         };
-        let known = seen(None, None);
+        let known = record(None, None);
         assert_eq!(
             remedy(&known, None).as_deref(),
             Some("run `peerd pair` on both machines, or `peerd approve 0101010101010101`")
         );
         let down = |cause| {
-            seen(
+            record(
                 Some(LinkView::Down {
                     reason: "no".to_owned(),
                     cause,
@@ -435,7 +453,7 @@ mod tests {
         );
         let blocked = remedy(&down(LinkFailure::Blocked), Some(&trusted()));
         assert_eq!(blocked.as_deref(), Some("a firewall may be blocking it"));
-        let mut up = seen(Some(LinkView::Up { suspected: false }), None);
+        let mut up = record(Some(LinkView::Up { suspected: false }), None);
         assert_eq!(remedy(&up, Some(&trusted())), None);
         up.checked = Some(("10.0.0.1:9992".parse().unwrap(), Some("refused".to_owned())));
         let work = view(KEY, Some(&up), Some(&trusted()), here());
@@ -449,18 +467,19 @@ mod tests {
         );
     }
 
-    /// Regression: after a revocation on the peer, its status here said "does not trust this machine yet", and its old
-    /// statement counted as trust.
+    /// Regression: after a revocation on the peer, its status here said "does not trust this
+    /// machine yet", and its old statement counted as trust.
     #[test]
     fn a_peer_that_has_withdrawn_its_trust_no_longer_trusts_this_machine() {
         let refused = LinkView::Down {
             reason: "refused".to_owned(),
             cause: LinkFailure::Distrust,
         };
-        let mut refusing = seen(Some(refused), None);
+        let mut refusing = record(Some(refused), None);
         refusing.has_refused = true;
-        let shown =
-            |seen: &PeerRecord, standing: &Standing| view(KEY, Some(seen), Some(standing), here());
+        let shown = |record: &PeerRecord, trust_status: &TrustStatus| {
+            view(KEY, Some(record), Some(trust_status), here())
+        };
         let new = shown(&refusing, &trusted());
         assert_eq!(
             new.obstacle.as_deref(),
@@ -468,7 +487,7 @@ mod tests {
         );
         let approved = shown(
             &refusing,
-            &Standing {
+            &TrustStatus {
                 trusts_me: Some(vec![OWN]),
                 ..trusted()
             },
@@ -488,14 +507,14 @@ mod tests {
 
     #[test]
     fn trust_comes_first_then_the_version_then_the_link_then_its_slots() {
-        let mut busy = seen(Some(LinkView::Up { suspected: false }), None);
+        let mut busy = record(Some(LinkView::Up { suspected: false }), None);
         if let Some(peer) = &mut busy.peer {
             peer.presence.jobs = 0;
             peer.presence.protocol = (2, 3);
         }
         let nobody = obstacle_of(&busy, None).unwrap();
         assert_eq!(nobody, "not trusted yet");
-        let barred = Standing {
+        let barred = TrustStatus {
             trust: Err(DistrustReason::Barred),
             barred: true,
             ..trusted()
@@ -514,7 +533,7 @@ mod tests {
 
     #[test]
     fn a_peer_is_shown_with_the_address_of_its_link_or_of_its_announcement() {
-        let mut known = seen(None, None);
+        let mut known = record(None, None);
         known.load = Some(Load::default());
         let mut clock = here();
         clock.now = known.peer.as_ref().unwrap().last_heard + Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Why a daemon cannot start.
+//! Daemon startup errors.
 
 use std::io;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ pub enum StartError {
         port: &'static str,
         /// The port's address.
         address: SocketAddr,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The Local port's socket cannot be created, and no TCP address was requested.
@@ -32,7 +32,7 @@ pub enum StartError {
     Socket {
         /// The socket's path.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// Discovery cannot start.

@@ -1,4 +1,4 @@
-//! From a home directory to open ports, and back.
+//! Starts a daemon from its home directory, and stops it.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -6,16 +6,16 @@ use std::time::{Duration, SystemTime};
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Recipient};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::hint::Hint;
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Fingerprint, MachineName};
 use flotilla_net::Endpoint;
 use flotilla_net::discovery::{
-    Announced, Discovery, DiscoveryError, DiscoverySetup, GetCensus, Notice, OwnState,
+    Announced, Discovery, DiscoveryError, DiscoverySetup, GetPeerList, Notice, OwnState,
     StopDiscovery,
 };
 use flotilla_net::link::{Listening, Open};
 use flotilla_net::trust::identity::Home;
-use flotilla_net::trust::{Ledger, StopTrustStore, TrustStore, TrustedKeys};
+use flotilla_net::trust::{PersistentTrust, StopTrustStore, TrustStore, TrustedKeys};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 use flotilla_sandbox::confine::{Confinement, guest_user};
@@ -26,7 +26,9 @@ use crate::lifecycle::{DaemonEvent, Stop};
 use crate::local::{DaemonInfo, LocalDependencies, LocalHandler};
 use crate::observer::Observer;
 use crate::pairing::{Pairing, PairingDependencies};
-use crate::registry::{self, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies, WriteBook};
+use crate::registry::{
+    self, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies, SaveAddressBook,
+};
 use crate::settings::{Settings, UdpSettings};
 use crate::status::{StatusDependencies, StatusHandler};
 use crate::work::{
@@ -38,7 +40,7 @@ mod ports;
 
 pub use error::StartError;
 
-/// The maximum time that a shutdown waits until the last messages are sent.
+/// How long a shutdown waits for the last messages to be sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The addresses that a daemon listens on.
@@ -83,26 +85,28 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Opens the ports and starts the actors. The caller makes sure that no other daemon uses this home.
+    /// Opens the ports and starts the actors. The caller must ensure that no other daemon uses this
+    /// home directory.
     ///
     /// # Errors
-    /// A [`StartError`]; then nothing is left running.
+    /// Returns a [`StartError`], in which case nothing is left running.
     pub async fn start(home: &Home, mut settings: Settings) -> Result<Self, StartError> {
-        let (ledger, mut warnings) = Ledger::open(home, settings.trust, unix_seconds())?;
+        let (persistent_trust, mut warnings) =
+            PersistentTrust::open(home, settings.trust, unix_seconds())?;
         for warning in &warnings {
             log::warn!(target: "trust", "{warning}");
         }
         let boot = home.next_boot(SystemTime::now())?;
-        let own = ledger.identity().fingerprint();
-        let key = ledger.identity().signing_key().clone();
-        let trusted: TrustedKeys = ledger.core().trusted().copied().collect();
+        let own = persistent_trust.identity().fingerprint();
+        let key = persistent_trust.identity().signing_key().clone();
+        let trusted: TrustedKeys = persistent_trust.core().trusted().copied().collect();
         let restore = registry::Input::Restore {
-            trusted: ledger.core().trusted().copied().collect(),
+            trusted: persistent_trust.core().trusted().copied().collect(),
             book: home.address_book(),
         };
         let confinement = confinement(home, &settings.work_settings, &mut warnings).await;
         let extent = confinement.as_ref().ok().map(|found| found.extent);
-        // The limit of memory is one for all jobs together.
+        // All jobs share a single memory limit, which they coordinate through this path.
         let board = std::path::absolute(home.work().join("memory"));
         settings.work_settings.limits.board = board.ok().map(Into::into);
 
@@ -117,7 +121,8 @@ impl Daemon {
         let local = local_context.address();
         registry.do_send(restore);
 
-        // All that can fail comes before the first actor, so that an error leaves nothing running.
+        // Do everything fallible before starting the first actor, so that an error leaves nothing
+        // running.
         let ports = Ports::new(&settings, &key, &trusted, boot, extent)?;
         let listeners = ports
             .open(
@@ -149,7 +154,7 @@ impl Daemon {
         let arbiter = Arbiter::new();
         let decisions = vec![registry.clone().recipient(), work.clone().recipient()];
         let store = TrustStore::new(
-            ledger,
+            persistent_trust,
             trusted.clone(),
             status.clone().recipient(),
             decisions,
@@ -241,9 +246,9 @@ impl Daemon {
         ));
 
         if let Some(discovery) = &discovery
-            && let Ok(census) = discovery.send(GetCensus).await
+            && let Ok(peer_list) = discovery.send(GetPeerList).await
         {
-            addresses.discovery = Some(census.unicast_port);
+            addresses.discovery = Some(peer_list.unicast_port);
         }
         Ok(Self {
             fingerprint: own,
@@ -270,12 +275,12 @@ impl Daemon {
         self.fingerprint
     }
 
-    /// Returns the actor that knows all peers, for direct use without a link.
+    /// Returns the peer registry, for direct use without a link.
     pub fn registry(&self) -> &Addr<PeerRegistry> {
         &self.registry
     }
 
-    /// Returns the actor that keeps trust, for direct use without a link.
+    /// Returns the trust store, for direct use without a link.
     pub fn trust(&self) -> &Addr<TrustStore> {
         &self.trust
     }
@@ -298,11 +303,11 @@ impl Daemon {
     }
 
     /// Sends Goodbye to the network and Bye on every link, and closes the ports.
-    pub async fn stop(self, reason: impl Into<Farewell>) {
+    pub async fn stop(self, reason: impl Into<CloseReason>) {
         let stop = Stop {
             reason: reason.into(),
         };
-        // An actor that has already ended needs no message.
+        // Ignore send errors: they only mean that the actor has already stopped.
         if let Some(discovery) = self.discovery {
             let _ = discovery.send(StopDiscovery).await;
         }
@@ -313,9 +318,9 @@ impl Daemon {
             .await
             .is_err()
         {
-            log::debug!(target: "daemon", "not waiting any longer for peers that do not read");
+            log::debug!(target: "daemon", "timed out waiting for peers to read the last messages");
         }
-        let _ = self.registry.send(WriteBook).await;
+        let _ = self.registry.send(SaveAddressBook).await;
         let _ = self.trust.send(StopTrustStore).await;
         self.arbiter.stop();
         // If the thread has panicked, that was reported as the death of its actor.
@@ -323,7 +328,8 @@ impl Daemon {
     }
 }
 
-/// Returns how jobs are confined, or why they are refused. Adds a warning unless the confinement is full.
+/// Detects how jobs can be confined, or why they must be rejected. Adds a warning unless full
+/// confinement is available.
 async fn confinement(
     home: &Home,
     settings: &WorkSettings,
@@ -336,7 +342,7 @@ async fn confinement(
             Ok(best.confinement)
         }
         Err(why) => {
-            let warning = format!("this machine refuses the tests of others: {why}");
+            let warning = format!("this machine cannot run tests for others: {why}");
             log::warn!(target: "work", "{warning}");
             warnings.push(warning);
             Err(why)
@@ -344,7 +350,7 @@ async fn confinement(
     }
 }
 
-/// Returns the hint with which a daemon starts.
+/// Returns a daemon's initial hint.
 fn first_hint(name: &str, boot: u64, addresses: Addresses) -> Hint {
     Hint {
         serial: boot,

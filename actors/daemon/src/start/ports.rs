@@ -1,7 +1,7 @@
-//! The TCP ports and the socket of a daemon: which keys each admits, and how many connections.
+//! A daemon's TCP ports and unix socket: which keys each one accepts, and how many connections.
 //!
-//! The file descriptors are divided between the ports, so that connections from the network cannot
-//! take those that the Local port, files and jobs need.
+//! File descriptors are budgeted between the ports, so that connections from the network cannot
+//! starve the Local port, files and jobs.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,7 +16,7 @@ use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::wire::{Hello, Limits};
 use flotilla_messages::{Extent, Fingerprint};
 use flotilla_net::Endpoint;
-use flotilla_net::link::{self, Admission, LinkNews, Listening, Quotas, Tls, WireMessage};
+use flotilla_net::link::{self, Admission, LinkUpdate, Listening, Quotas, Tls, WireMessage};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::machine::allow_open_files;
 
@@ -25,7 +25,7 @@ use crate::port::Port;
 use crate::settings::Settings;
 use crate::work::OUTGOING;
 
-/// The maximum size of a message between daemons; a page of serials has 40 KiB.
+/// The maximum size of a message between daemons. A page of serials takes 40 KiB.
 const STATUS_LIMITS: Limits = Limits {
     wire: 256 << 10,
     body: 512 << 10,
@@ -42,10 +42,10 @@ async fn listen_tcp<M: WireMessage>(
     name: &'static str,
     address: SocketAddr,
     quotas: Quotas,
-    owner: &Recipient<LinkNews<M>>,
+    owner: &Recipient<LinkUpdate<M>>,
 ) -> Result<Listening, StartError> {
     let mut listening = port.listen(address.into(), quotas, owner).await;
-    // On a machine without IPv6, all addresses are IPv4 addresses.
+    // Fall back to the IPv4 wildcard address on a machine without IPv6.
     if listening.as_ref().is_err_and(has_no_ipv6)
         && address.ip().is_unspecified()
         && address.is_ipv6()
@@ -74,11 +74,11 @@ fn has_no_ipv6(error: &io::Error) -> bool {
 
 /// The three ports of a daemon.
 pub struct Ports {
-    /// Admits any key, because strangers may send statements of trust.
+    /// Accepts any key, because untrusted machines may send trust statements.
     pub status: Port,
-    /// Admits trusted keys.
+    /// Accepts trusted keys.
     pub work: Port,
-    /// Admits only this daemon's own key.
+    /// Accepts only this daemon's key.
     local: Port,
 }
 
@@ -91,7 +91,8 @@ pub struct Listeners {
 }
 
 impl Ports {
-    /// Configures the ports of the daemon with this key. Only clients learn its `confinement`.
+    /// Configures the ports for the daemon with this key. `confinement` is advertised only on the
+    /// Work port.
     pub fn new(
         settings: &Settings,
         key: &SigningKey,
@@ -99,7 +100,8 @@ impl Ports {
         boot: u64,
         confinement: Option<Extent>,
     ) -> Result<Self, StartError> {
-        // The clones of these settings share the count of open connections, and the records of earlier links.
+        // The clones of these settings share the count of open connections, and the records of
+        // earlier links.
         let common = link::Settings::new(Hello {
             versions: settings.versions,
             name: settings.name.clone(),
@@ -125,7 +127,7 @@ impl Ports {
         work.hello.confinement = confinement;
         let local = link::Settings {
             limits: LOCAL_LIMITS,
-            // At info level, each `peerd peers` would add lines that nobody needs.
+            // At info level, every `peerd peers` would add noise to the log.
             level: log::Level::Debug,
             ..common
         };
@@ -137,19 +139,19 @@ impl Ports {
         })
     }
 
-    /// Opens the listeners, each for the actor that owns its links. `socket` is the path of the Local
-    /// port.
+    /// Opens the listeners, each for the actor that owns its links. `socket` is the path of the
+    /// Local port.
     pub async fn open(
         &self,
         settings: &Settings,
         socket: PathBuf,
-        status: Recipient<LinkNews<StatusMessage>>,
-        work: Recipient<LinkNews<WorkMessage>>,
-        local: Recipient<LinkNews<LocalMessage>>,
+        status: Recipient<LinkUpdate<StatusMessage>>,
+        work: Recipient<LinkUpdate<WorkMessage>>,
+        local: Recipient<LinkUpdate<LocalMessage>>,
     ) -> Result<Listeners, StartError> {
         // The pipes and directories of a job take about as many descriptors as a slot.
         let slots = settings.slots.max(settings.work_settings.clients.get());
-        let quotas = PortQuotas::afford(settings.quotas, slots);
+        let quotas = PortQuotas::fit_to_file_limit(settings.quotas, slots);
         let mut listeners = Listeners {
             status: listen_tcp(
                 &self.status,
@@ -163,7 +165,8 @@ impl Ports {
             local: Vec::new(),
         };
 
-        // The socket and TCP have quotas of their own, because any user can use up those of TCP.
+        // The socket and TCP have separate quotas, because any local user can exhaust the TCP
+        // quota.
         match self
             .local
             .listen(Endpoint::Unix(socket.clone()), quotas.local, &local)
@@ -179,7 +182,7 @@ impl Ports {
                     source,
                 });
             }
-            // Some file systems cannot hold sockets.
+            // Some file systems cannot hold sockets, so continue with TCP alone.
             Err(error) => {
                 log::info!(target: "daemon", "cannot listen on {}: {error}", socket.display());
             }
@@ -193,18 +196,19 @@ impl Ports {
 }
 
 /// The quotas of the Local port. All its links have the same key.
-const LOCAL: Quotas = Quotas {
+const LOCAL_QUOTAS: Quotas = Quotas {
     half_open: 64,
     links: 128,
     per_key: 128,
     strangers: 0,
 };
-/// Descriptors kept for the daemon's own files and sockets, and two for each connection to its page.
-const OWN: usize = 192;
-/// Descriptors kept for each slot.
-const PER_SLOT: usize = 10;
+/// Descriptors reserved for the daemon's files and sockets, including two for each connection to
+/// the cluster page.
+const RESERVED_DESCRIPTORS: usize = 192;
+/// Descriptors reserved for each slot.
+const DESCRIPTORS_PER_SLOT: usize = 10;
 
-/// The quotas that fit into a limit of open files.
+/// Port quotas that fit within the open file limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PortQuotas {
     /// For each of Work and Status.
@@ -214,13 +218,14 @@ struct PortQuotas {
 }
 
 impl PortQuotas {
-    /// Raises this process's soft limit of open files as far as needed and allowed, and returns the quotas that fit.
-    fn afford(network: Quotas, slots: u16) -> Self {
+    /// Raises this process's soft limit of open files as far as needed and allowed, and returns the
+    /// quotas that fit.
+    fn fit_to_file_limit(network: Quotas, slots: u16) -> Self {
         let wanted = Self {
             network,
-            local: LOCAL,
+            local: LOCAL_QUOTAS,
         };
-        let needed = (wanted.descriptors() + kept(slots)) as u64;
+        let needed = (wanted.descriptors() + reserved_descriptors(slots)) as u64;
         let available = allow_open_files(needed);
         let quotas = wanted.within(usize::try_from(available).unwrap_or(usize::MAX), slots);
         if quotas != wanted {
@@ -232,15 +237,18 @@ impl PortQuotas {
         quotas
     }
 
-    /// Returns the descriptors that full ports take: Work, Status, as many for dialled links, and two local listeners.
+    /// Returns the descriptors needed when all ports are full: one network quota each for Work,
+    /// Status and dialled links, plus two local listeners.
     fn descriptors(self) -> usize {
         let full = |quotas: Quotas| quotas.half_open + quotas.links;
         3 * full(self.network) + 2 * full(self.local)
     }
 
     fn within(self, limit: usize, slots: u16) -> Self {
-        // However many slots there are, they are of no use without ports.
-        let available = limit.saturating_sub(kept(slots)).max(limit / 2);
+        // Slots are useless without ports, so the ports always get at least half of the limit.
+        let available = limit
+            .saturating_sub(reserved_descriptors(slots))
+            .max(limit / 2);
         if available >= self.descriptors() {
             return self;
         }
@@ -251,11 +259,12 @@ impl PortQuotas {
     }
 }
 
-fn kept(slots: u16) -> usize {
-    OWN + PER_SLOT * usize::from(slots)
+fn reserved_descriptors(slots: u16) -> usize {
+    RESERVED_DESCRIPTORS + DESCRIPTORS_PER_SLOT * usize::from(slots)
 }
 
-/// Reduces the quotas of a listener to this many descriptors. Strangers never get all the links.
+/// Reduces a listener's quotas to fit `descriptors`. Untrusted keys never get more than half of the
+/// links.
 fn shrunk(quotas: Quotas, descriptors: usize) -> Quotas {
     let half_open = quotas.half_open.min(descriptors / 2);
     let links = quotas.links.min(descriptors - half_open);
@@ -274,11 +283,11 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn full_ports_leave_descriptors_for_files_and_jobs(limit in 64..8000_usize, slots in 1..256_u16) {
-            let wanted = PortQuotas { network: Quotas::default(), local: LOCAL };
+            let wanted = PortQuotas { network: Quotas::default(), local: LOCAL_QUOTAS };
             let quotas = wanted.within(limit, slots);
-            assert!(quotas.descriptors() + kept(slots).min(limit / 2) <= limit);
+            assert!(quotas.descriptors() + reserved_descriptors(slots).min(limit / 2) <= limit);
             assert!(quotas.local.links > 0 && quotas.network.links > quotas.network.strangers);
-            assert!(quotas == wanted || limit < wanted.descriptors() + kept(slots));
+            assert!(quotas == wanted || limit < wanted.descriptors() + reserved_descriptors(slots));
         }
     }
 }

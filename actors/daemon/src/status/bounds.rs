@@ -1,28 +1,32 @@
-//! How many links a daemon with many peers has: at most 28, which leaves 4 of 32 for links that are closing.
+//! Link limits for a daemon with many peers: at most 28 links, which leaves 4 out of 32 for links
+//! that are closing.
 //!
-//! A new link is never refused, since its peer may know no other machine: the oldest one gives way. Accepted links have
-//! places of their own, so that no peer can displace the neighbours that this daemon has chosen.
+//! A new link is never rejected, since its peer may know no other machine. The oldest link is
+//! evicted instead. Accepted links have a separate quota, so that no peer can displace the
+//! neighbours that this daemon chose.
 
 use std::collections::BTreeSet;
 
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::{End, LinkId};
 
 /// A daemon that trusts at most this many keys links to all of them.
 pub const FULL_MESH: usize = 64;
-/// The number of mutual links that a daemon with more keys dials and keeps.
+/// The number of mutual links that a daemon dials and keeps if it trusts more than [`FULL_MESH`]
+/// keys.
 pub const KEPT_DIALLED: usize = 8;
-/// The maximum number of its dialled links, with those that are not mutual yet.
+/// The maximum number of dialled links, including those that are not mutual yet.
 pub const MAX_DIALLED: usize = KEPT_DIALLED + 4;
-/// The maximum number of its accepted links: twice the average, so that few have to give way.
+/// The maximum number of accepted links: twice the average, so that evictions are rare.
 const MAX_ACCEPTED: usize = 2 * KEPT_DIALLED;
 
-/// Whether a link has ended only to give way, at either end.
-pub fn made_room(end: &End) -> bool {
-    end.farewell() == Some(&Farewell::NoRoom)
+/// Whether a link was closed, by either side, only to make room for another.
+pub fn was_evicted(end: &End) -> bool {
+    end.close_reason() == Some(&CloseReason::NoRoom)
 }
 
-/// Returns the links that must give way. The `newest` stays even if its number is low, as after a slow handshake.
+/// Returns the links to evict, which are those with the lowest numbers. `newest` is kept even if
+/// its number is low, which happens after a slow handshake.
 pub fn surplus(
     mut open: Vec<LinkId>,
     mutual: &BTreeSet<LinkId>,
@@ -32,13 +36,13 @@ pub fn surplus(
     let (accepted, dialled): (Vec<_>, Vec<_>) = open
         .into_iter()
         .partition(|link| matches!(link, LinkId::Accepted(_)));
-    let (kept, silent): (Vec<_>, Vec<_>) =
+    let (kept, not_mutual): (Vec<_>, Vec<_>) =
         dialled.into_iter().partition(|link| mutual.contains(link));
-    let max_silent = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
+    let max_not_mutual = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
     let places = [
         (accepted, MAX_ACCEPTED),
         (kept, KEPT_DIALLED),
-        (silent, max_silent),
+        (not_mutual, max_not_mutual),
     ];
     places
         .into_iter()

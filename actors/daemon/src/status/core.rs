@@ -1,11 +1,13 @@
-//! Manages the links between daemons: a state machine without clock, socket or actor.
+//! Manages the links between daemons, as a pure state machine (no clock, sockets or actors).
 //!
-//! Each side dials the keys that it trusts, so two daemons that trust each other may have two links. Both then keep the
-//! one that the lower fingerprint dialled. A link is *mutual* once its peer has sent any message: a peer that does not
-//! trust this machine closes the link without sending one.
+//! Each side dials the keys that it trusts, so two daemons that trust each other may have two
+//! links. Both then keep the one that the lower fingerprint dialled. A link is *mutual* once its
+//! peer has sent any message: a peer that does not trust this machine closes the link without
+//! sending one.
 //!
-//! Links with one key and different boots lead to a daemon that has restarted, or to twins. Both are kept and pinged: a
-//! dead link ends by itself, and twins that replaced each other's links would never stop dialling.
+//! Two links with the same key but different boot numbers mean that the daemon has restarted, or
+//! that two daemons share the key. Both links are kept and pinged: a dead link times out by itself,
+//! whereas two daemons that replaced each other's links would never stop dialling.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -16,18 +18,20 @@ use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{
     HintMessage, Load, MAX_BYTES_TO_STRANGERS, Serial, StatusMessage, WatchMessage,
 };
-use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 use serde_bytes::ByteBuf;
 
-use super::bounds::{made_room, surplus};
+use super::bounds::{surplus, was_evicted};
 
-/// An input of the core. Other actors send `Dial`, `Bound`, `OwnLoad`, `Tell` and `Doubt` to its handler.
+/// An input to [`StatusCore`]. Other actors send `Dial`, `LimitLinks`, `OwnLoad`, `Tell` and
+/// `Unresponsive` to its handler.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub enum Input {
-    /// Link to this key, which is trusted or our own. Answered by [`LinkReport::Linked`] or [`LinkReport::Failed`].
+    /// Link to this key, which is trusted or our own. Answered by [`LinkReport::Linked`] or
+    /// [`LinkReport::Failed`].
     Dial {
         /// The key of the peer.
         key: Fingerprint,
@@ -49,16 +53,16 @@ pub enum Input {
     },
     /// The peer sent a message.
     Message {
-        /// The link that it came over.
+        /// The link that it arrived on.
         link: LinkId,
         /// The message.
         message: StatusMessage,
     },
-    /// The peer has become silent, or has sent something again.
+    /// The peer has gone silent, or has recovered.
     Silence {
         /// The link.
         link: LinkId,
-        /// True if the peer is silent.
+        /// Whether the peer is silent.
         suspected: bool,
     },
     /// A link has ended, or a dial has failed.
@@ -68,16 +72,17 @@ pub enum Input {
         /// How the link ended.
         end: End,
     },
-    /// An order of the trust store: trust has changed, or something should be sent.
+    /// An instruction from the trust store: trust has changed, or something must be sent.
     Order(TrustOrder),
-    /// Whether the number of links is bounded from now on.
-    Bound(bool),
+    /// Whether to limit the number of links from now on.
+    LimitLinks(bool),
     /// The load of this machine.
     OwnLoad(Load),
-    /// Send this to a neighbour.
+    /// Send a hint message to a neighbour.
     Tell(Fingerprint, HintMessage),
-    /// This peer did not do what it should: check whether it still responds.
-    Doubt(Fingerprint),
+    /// This peer was reported as unresponsive. Close its links, so that redialling shows whether it
+    /// is still there.
+    Unresponsive(Fingerprint),
 }
 
 /// An action for the actor.
@@ -89,7 +94,7 @@ pub enum Effect {
         number: u64,
         /// The address to dial.
         address: SocketAddr,
-        /// The key that must answer.
+        /// The key that the peer must present.
         expected: Fingerprint,
     },
     /// Send a message.
@@ -103,10 +108,10 @@ pub enum Effect {
     Close {
         /// The link.
         link: LinkId,
-        /// The reason, shown to users at the other end.
-        reason: Farewell,
+        /// The reason, shown to users on the remote machine.
+        reason: CloseReason,
     },
-    /// Pass this on to the trust store. Nothing that a peer sent has been verified.
+    /// Forward this to the trust store. Data from peers has not been verified yet.
     Trust(TrustInput),
     /// A peer requests statements.
     Wanted {
@@ -117,7 +122,7 @@ pub enum Effect {
     },
     /// Report a change in the links to the registry.
     Report(LinkReport),
-    /// A trusted peer watches this machine over this link, or is watched.
+    /// Handle an activity monitoring message from the trusted peer on this link.
     Watch(LinkId, WatchMessage),
 }
 
@@ -138,7 +143,7 @@ pub enum LinkReport {
     Failed {
         /// The key of the peer.
         key: Fingerprint,
-        /// True if another attempt soon would fail as well.
+        /// Whether retrying soon would fail as well.
         hopeless: bool,
     },
     /// There is no longer a mutual link to this key.
@@ -150,7 +155,7 @@ pub enum LinkReport {
         /// The state of the links.
         view: LinkView,
     },
-    /// A peer has sent a message about hints. Nothing of it has been verified.
+    /// A peer sent a hint message, which has not been verified yet.
     Hint {
         /// The key of the peer.
         key: Fingerprint,
@@ -175,14 +180,15 @@ pub enum DuplicateKey {
     OfPeer {
         /// The key.
         key: Fingerprint,
-        /// The hosts of the daemons, in order.
+        /// The hosts of the two daemons, sorted.
         hosts: [IpAddr; 2],
     },
     /// Another daemon holds this machine's key.
     Own {
         /// The host of that daemon.
         host: IpAddr,
-        /// The trusted peer that says so; `None` if the daemon has proved it here.
+        /// The trusted peer that reported it; `None` if the other daemon proved it directly to this
+        /// one.
         witness: Option<Fingerprint>,
     },
 }
@@ -192,18 +198,18 @@ struct LiveLink {
     key: Fingerprint,
     address: SocketAddr,
     hello: Hello,
-    /// The peer's key was not trusted when the link came up.
+    /// Whether the peer's key was untrusted when the link came up.
     stranger: bool,
     mutual: bool,
     suspected: bool,
-    /// This end has closed the link; nothing more is sent over it.
+    /// Whether this end has closed the link. Nothing more is sent over it.
     closing: bool,
     ping: PingState,
-    /// The last load that came over this link. The default is not sent.
+    /// The last load received on this link. Peers do not send the default load initially.
     load: Load,
 }
 
-/// Whether a link has answered since a daemon with another boot showed the same key.
+/// Whether a link has answered a ping since the same key appeared with a different boot number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PingState {
     Unasked,
@@ -217,12 +223,13 @@ struct Dial {
     number: u64,
     /// The port that is dialled.
     port: u16,
-    /// Why the first address has failed. That one is the likeliest, so its reason is the one to show.
+    /// Why the first address failed. It is the most likely address, so its error is the one to
+    /// show.
     first_failure: Option<(String, LinkFailure)>,
     rest: VecDeque<SocketAddr>,
-    /// The current address answered: a link is up, but not mutual yet.
+    /// Whether the current address has answered, so that a link is up but not mutual yet.
     up: bool,
-    /// This end closed the link before it was up.
+    /// Whether this end closed the link before it was up.
     closed: bool,
 }
 
@@ -246,7 +253,7 @@ pub struct StatusCore {
 }
 
 impl LiveLink {
-    /// Returns the report that this is the link to its key.
+    /// Returns the report that announces this link to the registry.
     fn linked(&self) -> Effect {
         Effect::Report(LinkReport::Linked {
             key: self.key,
@@ -257,7 +264,7 @@ impl LiveLink {
 }
 
 impl StatusCore {
-    /// Creates a core without links, for the daemon with this fingerprint and this boot in its Hello.
+    /// Creates a core with no links, for the daemon with this fingerprint and boot number.
     pub fn new(own: Fingerprint, boot: Option<u64>) -> Self {
         Self {
             own,
@@ -274,7 +281,8 @@ impl StatusCore {
         }
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which they must be performed.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which they
+    /// must be performed.
     pub fn handle(&mut self, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Dial { key, addresses } => self.dial(key, addresses, effects),
@@ -307,7 +315,7 @@ impl StatusCore {
                 };
                 live.suspected = suspected;
                 let key = live.key;
-                self.show(key, None, effects);
+                self.report_view(key, None, effects);
             }
             Input::Ended { link, end } => self.ended(link, &end, effects),
             Input::Order(order) => self.order(order, effects),
@@ -317,13 +325,15 @@ impl StatusCore {
                     self.broadcast(&StatusMessage::Load(load), effects);
                 }
             }
-            Input::Bound(bounded) => {
+            Input::LimitLinks(bounded) => {
                 self.bounded = bounded;
                 self.make_room(None, effects);
             }
-            Input::Tell(key, message) => self.tell(key, &StatusMessage::Hint(message), effects),
-            // A dial goes on: it may be the one that finds the peer at its new address.
-            Input::Doubt(key) => {
+            Input::Tell(key, message) => {
+                self.send_to_key(key, &StatusMessage::Hint(message), effects);
+            }
+            // Leave any dial in flight alone: it may find the peer at its new address.
+            Input::Unresponsive(key) => {
                 self.end_links_to(key, &"it did not respond to work".into(), effects);
             }
         }
@@ -335,7 +345,7 @@ impl StatusCore {
         self.links.values().filter(|live| !live.stranger).count()
     }
 
-    /// Returns one mutual link for each neighbour that responds.
+    /// Returns one mutual link for each responsive neighbour.
     pub fn responding(&self) -> BTreeMap<Fingerprint, LinkId> {
         let links = self
             .links
@@ -355,7 +365,7 @@ impl StatusCore {
         if let Some((_, live)) = self.mutual_links_to(key).next() {
             effects.push(live.linked());
         } else if let Some(dial) = self.dials.get_mut(&key) {
-            // The dial in progress may be at the addresses of last week.
+            // The dial in flight may be using stale addresses, so replace its remaining ones.
             if !dial.closed {
                 dial.rest = addresses.into();
             }
@@ -379,7 +389,7 @@ impl StatusCore {
                 }));
                 return;
             }
-            self.show(key, None, effects);
+            self.report_view(key, None, effects);
         }
     }
 
@@ -408,7 +418,7 @@ impl StatusCore {
     fn up(&mut self, link: LinkId, mut live: LiveLink, effects: &mut Vec<Effect>) {
         let key = live.key;
         let stranger = live.stranger;
-        // With the same boot, this daemon was led to dial itself.
+        // If the boot number is the same too, this daemon has merely dialled itself.
         if key == self.own && live.hello.boot != self.boot {
             effects.push(Effect::Report(LinkReport::DuplicateKey(
                 DuplicateKey::Own {
@@ -431,21 +441,21 @@ impl StatusCore {
             return;
         }
         if stranger {
-            // If this end dialled the link, the key was trusted then and no longer is. If the stranger dialled it,
-            // it may send one message.
+            // If this side dialled the link, the key has lost trust since then. If the untrusted
+            // peer dialled it, the peer may send one message.
             if matches!(link, LinkId::Dialled(_)) {
                 self.end_link(link, "key not trusted", effects);
             }
             return;
         }
         if let Some(statement) = &self.statement {
-            self.present(link, statement.clone(), effects);
+            self.send_own_statement(link, statement.clone(), effects);
         }
         self.report_changes(key, effects);
     }
 
-    /// Reports that the first link to a key is up, that the last one is gone, or that no mutual one is left, if that
-    /// has changed. Links that are closing do not count.
+    /// Reports any change in the links to a key: the first is up, the last is gone, or no mutual
+    /// link is left. Links that are closing are ignored.
     fn report_changes(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
         let any = self.links_to(key).next().is_some();
         let mutual = self.is_mutual(key);
@@ -469,13 +479,14 @@ impl StatusCore {
         self.links_to(key).any(|(_, live)| live.mutual)
     }
 
-    /// Sends this machine's own statement over a link, unless it is too large for a peer that may not trust this
-    /// machine.
-    fn present(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
+    /// Sends this machine's own statement over a link, unless it is too large for a peer that may
+    /// not trust this machine.
+    fn send_own_statement(&self, link: LinkId, statement: ByteBuf, effects: &mut Vec<Effect>) {
         let Some(live) = self.links.get(&link) else {
             return;
         };
-        // Until the link is mutual, this machine may be a stranger to the peer.
+        // Until the link is mutual, the peer may not trust this machine and then accepts only a
+        // small message. Send the load instead, which still makes the link mutual.
         let message = if live.mutual || fits_for_strangers(&statement) {
             StatusMessage::TrustYouNow(statement)
         } else {
@@ -497,7 +508,7 @@ impl StatusCore {
         };
         let key = live.key;
         if !message.is_within_limits() {
-            self.end_link(link, "a message that exceeds the limits", effects);
+            self.end_link(link, "a message exceeded the limits", effects);
             return;
         }
         if live.stranger {
@@ -530,7 +541,7 @@ impl StatusCore {
                 effects.push(Effect::Report(LinkReport::Hint { key, message }));
             }
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
-            StatusMessage::Pong => self.answered(link, key, effects),
+            StatusMessage::Pong => self.handle_pong(link, key, effects),
             StatusMessage::DuplicateKey(host) => {
                 effects.push(Effect::Report(LinkReport::DuplicateKey(
                     DuplicateKey::Own {
@@ -547,7 +558,7 @@ impl StatusCore {
 
     fn became_mutual(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
         if let Some(statement) = self.large_statement() {
-            self.present(link, statement, effects);
+            self.send_own_statement(link, statement, effects);
         }
         if self.load != Load::default() {
             effects.push(Effect::Send {
@@ -561,7 +572,7 @@ impl StatusCore {
                 message: StatusMessage::Serials(serials),
             });
         }
-        // A mutual link makes further addresses unnecessary.
+        // Once a link is mutual, the remaining addresses need not be tried.
         if self.dials.get(&key).is_some_and(|dial| dial.up) {
             self.dials.remove(&key);
         }
@@ -570,36 +581,37 @@ impl StatusCore {
             effects.push(live.linked());
         }
         let boot = self.links.get(&link).and_then(|live| live.hello.boot);
-        self.keep_one(key, boot, effects);
+        self.close_redundant_links(key, boot, effects);
         if self
             .links_to(key)
             .any(|(_, live)| live.mutual && live.hello.boot != boot)
         {
             self.ping(key, effects);
         }
-        self.show(key, None, effects);
+        self.report_view(key, None, effects);
         self.make_room(Some(link), effects);
     }
 
-    /// Closes the links that exceed the bounds, but not the `newest`.
+    /// Evicts the links that exceed the limits, except `newest`.
     fn make_room(&mut self, newest: Option<LinkId>, effects: &mut Vec<Effect>) {
         if !self.bounded {
             return;
         }
         let mutual: BTreeSet<LinkId> = self.mutual_links().collect();
         for link in surplus(self.open_links().collect(), &mutual, newest) {
-            // Whoever dials trusts this machine, and may need its statement to find other neighbours.
+            // A peer that dialled trusts this machine, and may need this machine's statement to
+            // find other neighbours, so send it before closing.
             if matches!(link, LinkId::Accepted(_))
                 && !mutual.contains(&link)
                 && let Some(statement) = self.large_statement()
             {
                 self.send(link, StatusMessage::TrustYouNow(statement), effects);
             }
-            self.end_link(link, Farewell::NoRoom, effects);
+            self.end_link(link, CloseReason::NoRoom, effects);
         }
     }
 
-    /// Asks all daemons with this key whether they still run.
+    /// Pings every daemon with this key to check that it is still running.
     fn ping(&mut self, key: Fingerprint, effects: &mut Vec<Effect>) {
         for (link, live) in &mut self.links {
             if live.key == key && live.mutual && !live.closing {
@@ -610,12 +622,13 @@ impl StatusCore {
                 });
             }
         }
-        // The newcomer needs an introduction of its own.
-        introduce_again(key, effects);
+        // The newly linked daemon needs the list of statements too.
+        resend_serials(key, effects);
     }
 
-    /// Handles a Pong. Two daemons that both answer after both have linked run at the same time.
-    fn answered(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
+    /// Handles a Pong. If two daemons both answer after both have linked, they are running
+    /// concurrently with the same key.
+    fn handle_pong(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
         let Some(live) = self
             .links
             .get_mut(&link)
@@ -639,7 +652,7 @@ impl StatusCore {
                 hosts: [host.min(other), host.max(other)],
             },
         )));
-        // The two machines with one key may not hear each other.
+        // Notify both daemons, since they may not be able to see each other.
         self.send(link, StatusMessage::DuplicateKey(other), effects);
         self.send(*other_link, StatusMessage::DuplicateKey(host), effects);
     }
@@ -651,8 +664,9 @@ impl StatusCore {
         }
     }
 
-    /// Sends a message to every daemon with this key, so that a twin cannot keep it from the other.
-    fn tell(&self, key: Fingerprint, message: &StatusMessage, effects: &mut Vec<Effect>) {
+    /// Sends a message to every daemon with this key, so that one holder of a duplicate key cannot
+    /// withhold it from the other.
+    fn send_to_key(&self, key: Fingerprint, message: &StatusMessage, effects: &mut Vec<Effect>) {
         let mutual = self.mutual_links_to(key);
         effects.extend(mutual.map(|(link, _)| Effect::Send {
             link: *link,
@@ -661,7 +675,12 @@ impl StatusCore {
     }
 
     /// Closes all mutual links to one daemon except one. Both ends choose the same one.
-    fn keep_one(&mut self, key: Fingerprint, boot: Option<u64>, effects: &mut Vec<Effect>) {
+    fn close_redundant_links(
+        &mut self,
+        key: Fingerprint,
+        boot: Option<u64>,
+        effects: &mut Vec<Effect>,
+    ) {
         let ours = self.own < key;
         let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == ours;
         let mutual: Vec<LinkId> = self
@@ -672,7 +691,7 @@ impl StatusCore {
         if mutual.len() < 2 {
             return;
         }
-        // Of two links that the same side dialled, the older one is dead: that side has given it up.
+        // If the same side dialled two links, it has abandoned the older one.
         let best = mutual
             .iter()
             .copied()
@@ -684,9 +703,9 @@ impl StatusCore {
         }
     }
 
-    /// Handles the end of a link, or the failure of a dial that never became one.
+    /// Handles a closed link or a failed dial.
     fn ended(&mut self, link: LinkId, end: &End, effects: &mut Vec<Effect>) {
-        // A link is known by its `LiveLink` once it is up, and by its `Dial` until it is mutual.
+        // A link is tracked by its `LiveLink` once it is up, and by its `Dial` until it is mutual.
         let live = self.links.remove(&link);
         let dial = self
             .dials
@@ -700,7 +719,7 @@ impl StatusCore {
         else {
             return;
         };
-        // Nothing was reported of a stranger that called, so nothing has to be taken back.
+        // Incoming links from untrusted keys are never reported, so there is nothing to retract.
         let stranger = live.as_ref().is_some_and(|live| live.stranger);
         if stranger && dialled_port.is_none() {
             return;
@@ -710,11 +729,11 @@ impl StatusCore {
         if let Some(ended) = &live
             && ended.mutual
         {
-            self.fall_back(ended, effects);
+            self.fall_back_to_other_links(ended, effects);
         }
 
-        // The peer's Bye says whether it has withdrawn its trust.
-        let revoked = matches!(end, End::ByeByPeer(Farewell::Distrusted(_)));
+        // The peer's Bye indicates whether it has withdrawn its trust.
+        let revoked = matches!(end, End::ByeByPeer(CloseReason::Distrusted(_)));
         let mut reason = end.to_string();
         let mut cause = if revoked {
             LinkFailure::Distrust
@@ -723,10 +742,10 @@ impl StatusCore {
         };
 
         if let Some(port) = dialled_port {
-            // A peer that proved its key and then left without a message does not trust this machine.
-            // Such a peer would refuse at its other addresses too, so these are not tried.
+            // A peer that proved its key and then left without a message does not trust this
+            // machine. It would reject the link at its other addresses too, so those are not tried.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
-            let refused = live.is_some_and(|live| !live.mutual) && bye && !made_room(end);
+            let refused = live.is_some_and(|live| !live.mutual) && bye && !was_evicted(end);
             if refused {
                 reason = format!("it does not trust this machine ({end})");
                 cause = LinkFailure::Distrust;
@@ -735,7 +754,7 @@ impl StatusCore {
                 cause = LinkFailure::Blocked;
             }
 
-            // The dial is no failure if the peer has linked from its side in the meantime.
+            // The dial has not failed if the peer linked from its side in the meantime.
             let is_linked = self.is_mutual(key);
             if !refused && let Some(dial) = self.dials.get_mut(&key) {
                 (reason, cause) = dial.first_failure.get_or_insert((reason, cause)).clone();
@@ -750,27 +769,29 @@ impl StatusCore {
                 effects.push(Effect::Report(LinkReport::Failed { key, hopeless }));
             }
         }
-        let view = if made_room(end) {
+        let view = if was_evicted(end) {
             LinkView::Spare
         } else {
             LinkView::Down { reason, cause }
         };
-        self.show(key, Some(view), effects);
+        self.report_view(key, Some(view), effects);
     }
 
-    /// Lets the other links to a key, if there are any, take the place of a mutual one that has ended.
-    fn fall_back(&self, ended: &LiveLink, effects: &mut Vec<Effect>) {
+    /// Falls back to the remaining links to a key, if any, after a mutual link has closed.
+    fn fall_back_to_other_links(&self, ended: &LiveLink, effects: &mut Vec<Effect>) {
         let key = ended.key;
-        // The peer may have closed the link before it read the last messages.
+        // The peer may have closed the link before it read the last messages, so resend the list of
+        // statements.
         if self.up.contains(&key) {
-            introduce_again(key, effects);
+            resend_serials(key, effects);
         }
         let others = || self.mutual_links_to(key).map(|(_, live)| live);
-        // Work must not go to the address of a twin that has left.
+        // If two daemons shared the key, work must not be sent to the one that left.
         if let Some(other) = others().find(|other| other.hello.boot != ended.hello.boot) {
             effects.push(other.linked());
         }
-        // The last word may have been that of a daemon that drained before it restarted.
+        // The last reported load may be from a daemon that drained and then restarted, so report
+        // the remaining link's load instead.
         if let Some(other) = others().find(|other| other.load != ended.load) {
             effects.push(Effect::Report(LinkReport::Load {
                 key,
@@ -785,19 +806,19 @@ impl StatusCore {
                 self.statement = Some(statement.clone());
                 let links: Vec<LinkId> = self.open_links().collect();
                 for link in links {
-                    self.present(link, statement.clone(), effects);
+                    self.send_own_statement(link, statement.clone(), effects);
                 }
             }
             TrustOrder::Tell { to, statement } => {
                 let message = StatusMessage::Statement(statement);
                 for key in to {
-                    self.tell(key, &message, effects);
+                    self.send_to_key(key, &message, effects);
                 }
             }
             TrustOrder::Introduce { to, serials } => {
                 if self.is_mutual(to) {
                     for page in serials {
-                        self.tell(to, &StatusMessage::Serials(page), effects);
+                        self.send_to_key(to, &StatusMessage::Serials(page), effects);
                     }
                 } else if self.links_to(to).next().is_some() {
                     self.serials.insert(to, serials);
@@ -806,12 +827,12 @@ impl StatusCore {
             TrustOrder::Ask { issuer, from } => {
                 let message = StatusMessage::Want(vec![issuer]);
                 match from {
-                    Some(from) => self.tell(from, &message, effects),
+                    Some(from) => self.send_to_key(from, &message, effects),
                     None => self.broadcast(&message, effects),
                 }
             }
             TrustOrder::Close { key, reason } => {
-                let reason = Farewell::Distrusted(reason.to_string());
+                let reason = CloseReason::Distrusted(reason.to_string());
                 self.cancel_dial(key, &reason, effects);
                 self.end_links_to(key, &reason, effects);
             }
@@ -838,7 +859,7 @@ impl StatusCore {
         }));
     }
 
-    fn cancel_dial(&mut self, key: Fingerprint, reason: &Farewell, effects: &mut Vec<Effect>) {
+    fn cancel_dial(&mut self, key: Fingerprint, reason: &CloseReason, effects: &mut Vec<Effect>) {
         if let Some(dial) = self.dials.get_mut(&key) {
             dial.rest.clear();
             if !dial.up && !dial.closed {
@@ -852,14 +873,19 @@ impl StatusCore {
         }
     }
 
-    fn end_links_to(&mut self, key: Fingerprint, reason: &Farewell, effects: &mut Vec<Effect>) {
+    fn end_links_to(&mut self, key: Fingerprint, reason: &CloseReason, effects: &mut Vec<Effect>) {
         let links: Vec<LinkId> = self.links_to(key).map(|(link, _)| *link).collect();
         for link in links {
             self.end_link(link, reason.clone(), effects);
         }
     }
 
-    fn end_link(&mut self, link: LinkId, reason: impl Into<Farewell>, effects: &mut Vec<Effect>) {
+    fn end_link(
+        &mut self,
+        link: LinkId,
+        reason: impl Into<CloseReason>,
+        effects: &mut Vec<Effect>,
+    ) {
         let reason = reason.into();
         let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else {
             return;
@@ -871,7 +897,7 @@ impl StatusCore {
         self.report_changes(key, effects);
     }
 
-    fn show(&self, key: Fingerprint, ended: Option<LinkView>, effects: &mut Vec<Effect>) {
+    fn report_view(&self, key: Fingerprint, ended: Option<LinkView>, effects: &mut Vec<Effect>) {
         let view = if self.is_mutual(key) {
             LinkView::Up {
                 suspected: self.mutual_links_to(key).all(|(_, live)| live.suspected),
@@ -892,19 +918,21 @@ fn fits_for_strangers(statement: &ByteBuf) -> bool {
     statement.len() <= MAX_BYTES_TO_STRANGERS
 }
 
-/// Has the trust store treat the links to this key as new, so that it sends its list of statements.
-fn introduce_again(key: Fingerprint, effects: &mut Vec<Effect>) {
+/// Makes the trust store treat the links to this key as new, so that it resends its list of
+/// statements.
+fn resend_serials(key: Fingerprint, effects: &mut Vec<Effect>) {
     effects.push(Effect::Trust(TrustInput::LinkDown(key)));
     effects.push(Effect::Trust(TrustInput::LinkUp(key)));
 }
 
-/// True if another dial soon would end in the same way.
+/// Whether retrying the dial soon would fail in the same way.
 fn hopeless(end: &End) -> bool {
     match end {
         End::Insecure(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => {
             true
         }
-        // The port admits any key, and peers of other versions are not dialled: a refusal means that it is busy.
+        // The port accepts any key, and incompatible versions are never dialled, so a rejection
+        // means that the peer is busy.
         End::RefusedByPeer { .. }
         | End::Unreachable(_)
         | End::PortClosed

@@ -1,8 +1,9 @@
-//! The Status port: links between daemons, over which statements of trust travel.
+//! The Status port: the links between daemons, which carry trust statements.
 //!
-//! [`StatusCore`] decides which links are kept, what is sent first, and what a message leads to.
-//! [`StatusHandler`] is its actor: it owns the listener and the links, passes statements on to the trust
-//! store, and reports to the registry. For people who watch, it also collects the activity of neighbours.
+//! [`StatusCore`] decides which links to keep, what to send first, and how to handle each message.
+//! [`StatusHandler`] is its actor: it owns the listener and the links, forwards statements to the
+//! trust store, and reports to the registry. While a user is watching, it also collects the
+//! neighbours' activity.
 
 use std::collections::BTreeMap;
 
@@ -16,13 +17,13 @@ use flotilla_messages::port::activity::{Activities, Activity};
 use flotilla_messages::port::local::PortView;
 use flotilla_messages::port::status::{StatusMessage, WatchMessage};
 use flotilla_net::link::{
-    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
+    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkUpdate, Listening, SendMessage,
 };
 use flotilla_net::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
-use self::watching::Watching;
+use self::watching::ActivityMonitor;
 use crate::lifecycle::{DaemonEvent, Stop};
 use crate::port::{GetPortView, Port, Route, port_view};
 
@@ -36,10 +37,10 @@ mod watching;
 pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
 pub use core::{DuplicateKey, Effect, Input, LinkReport, StatusCore};
 
-/// The actor that keeps the links between daemons.
+/// The actor that maintains the links between daemons.
 pub struct StatusHandler {
     core: StatusCore,
-    watching: Watching,
+    watching: ActivityMonitor,
     dependencies: StatusDependencies,
     links: BTreeMap<LinkId, Addr<Link<StatusMessage>>>,
     /// `None` once the actor is stopping.
@@ -53,15 +54,16 @@ pub(crate) struct StatusDependencies {
     pub port: Port,
     /// Redirects connections.
     pub route: Route,
-    /// Receives what peers say about trust.
+    /// Receives trust messages from peers.
     pub trust: Addr<TrustStore>,
     /// Receives the reports about links.
     pub reports: Recipient<LinkReport>,
-    /// Takes over the accepted links that are for pairing.
-    pub pairing: Recipient<LinkNews<StatusMessage>>,
+    /// Takes over accepted pairing links.
+    pub pairing: Recipient<LinkUpdate<StatusMessage>>,
 }
 
-/// A request to the trust store or the registry that must be finished before the next message of a link is read.
+/// A request to the trust store or the registry that must be finished before the next message of a
+/// link is read.
 type Pending = ResponseActFuture<StatusHandler, ()>;
 
 /// The activity of this machine has changed.
@@ -69,13 +71,13 @@ type Pending = ResponseActFuture<StatusHandler, ()>;
 #[rtype(result = "()")]
 pub struct OwnActivity(pub Activity);
 
-/// Asks what this machine and its neighbours are doing.
+/// Requests the current activity of this machine and its neighbours.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Activities")]
 pub struct GetActivities;
 
 impl StatusHandler {
-    /// Creates the actor of this listener.
+    /// Creates the handler for the given listener.
     pub(crate) fn new(
         own: Fingerprint,
         listening: Listening,
@@ -86,7 +88,7 @@ impl StatusHandler {
         let listening = Some(listening);
         Self {
             core,
-            watching: Watching::default(),
+            watching: ActivityMonitor::default(),
             dependencies,
             links: BTreeMap::new(),
             listening,
@@ -94,14 +96,14 @@ impl StatusHandler {
         }
     }
 
-    /// Handles an input. The next message of the same link must not be read before the returned future is ready, so
-    /// that a peer cannot ask faster than it is answered.
+    /// Handles an input. The link's next message must not be read until the returned future
+    /// completes, so that a peer cannot send requests faster than they are answered.
     fn input(&mut self, input: Input, context: &mut Context<Self>) -> Option<Pending> {
         let mut effects = Vec::new();
         self.core.handle(input, &mut effects);
         let mut pending = None;
         for effect in effects {
-            // One message leads to at most one request.
+            // One message leads to at most one request, so no pending future is overwritten.
             pending = self.perform(effect, context).or(pending);
         }
         pending
@@ -128,13 +130,14 @@ impl StatusHandler {
                     link.do_send(Close { reason });
                 }
             }
-            // These also follow from inputs for which nobody waits.
+            // These can also result from inputs whose future is never awaited, so send them
+            // unconditionally.
             Effect::Trust(input @ (TrustInput::LinkUp(_) | TrustInput::LinkDown(_))) => {
                 self.dependencies.trust.do_send(input);
             }
             Effect::Trust(input) => {
                 let handled = wrap_future(self.dependencies.trust.send(input));
-                // If the actor is gone, the daemon ends anyway.
+                // If the actor has died, the daemon is exiting anyway.
                 return Some(Box::pin(handled.map(|_, _, _| ())));
             }
             Effect::Wanted { link, issuers } => {
@@ -165,7 +168,7 @@ impl StatusHandler {
         }
     }
 
-    /// Sends a message. The link limits what waits to be sent, and closes if its peer does not read.
+    /// Sends a message. The link bounds its send queue, and closes if the peer does not read.
     fn send(&self, link: LinkId, message: StatusMessage) {
         if let Some(link) = self.links.get(&link) {
             link.do_send(SendMessage(message));
@@ -177,31 +180,32 @@ impl Actor for StatusHandler {
     type Context = Context<Self>;
 }
 
-impl Handler<LinkNews<StatusMessage>> for StatusHandler {
+impl Handler<LinkUpdate<StatusMessage>> for StatusHandler {
     type Result = ResponseActFuture<Self, ()>;
 
     fn handle(
         &mut self,
-        news: LinkNews<StatusMessage>,
+        update: LinkUpdate<StatusMessage>,
         context: &mut Self::Context,
     ) -> Self::Result {
-        let link = news.link;
-        let is_for_pairing = match &news.what {
+        let link = update.link;
+        let is_for_pairing = match &update.what {
             LinkEvent::Up(up) if up.hello.pairing && matches!(link, LinkId::Accepted(_)) => {
                 up.link
                     .do_send(ChangeOwner(self.dependencies.pairing.clone()));
                 true
             }
             LinkEvent::Up(_) => false,
-            // The event was on its way when the link got its new owner.
+            // An event of an unknown link was already in flight when the link was handed to the
+            // pairing actor.
             _ => !self.links.contains_key(&link),
         };
         if is_for_pairing {
-            let passed_on = wrap_future(self.dependencies.pairing.send(news));
-            // If the actor is gone, the daemon ends anyway.
+            let passed_on = wrap_future(self.dependencies.pairing.send(update));
+            // If the actor has died, the daemon is exiting anyway.
             return Box::pin(passed_on.map(|_, _, _| ()));
         }
-        let input = match news.what {
+        let input = match update.what {
             LinkEvent::Up(up) => {
                 self.links.insert(link, up.link);
                 Input::Up {

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{Load, MAX_BYTES_TO_STRANGERS, StatusMessage};
-use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{DistrustReason, TrustInput, TrustOrder};
 use proptest::prelude::*;
@@ -34,7 +34,7 @@ pub(super) fn statement(size: usize) -> ByteBuf {
     ByteBuf::from(vec![0; size])
 }
 
-pub(super) fn closed(reason: impl Into<Farewell>) -> End {
+pub(super) fn closed(reason: impl Into<CloseReason>) -> End {
     End::Closed(reason.into())
 }
 
@@ -59,7 +59,7 @@ struct Side {
 #[derive(Clone, Debug)]
 enum Wire {
     Message(StatusMessage),
-    Bye(Farewell),
+    Bye(CloseReason),
 }
 
 #[derive(Debug)]
@@ -248,7 +248,7 @@ impl Network {
     }
 
     /// Closes a link on behalf of its owner.
-    fn close(&mut self, host: usize, id: LinkId, reason: impl Into<Farewell>) {
+    fn close(&mut self, host: usize, id: LinkId, reason: impl Into<CloseReason>) {
         let (at, near) = self.side(host, id).unwrap();
         let greeting = std::mem::take(&mut self.connections[at].greeting);
         let [near, far] = self.sides(at, near);
@@ -375,7 +375,7 @@ impl Network {
             Step::Hear(at, side) => pick(at).into_iter().for_each(|at| self.hear(at, side)),
             Step::Cut(at, side) => pick(at).into_iter().for_each(|at| self.cut(at, side)),
             Step::Trust(from, to, trusts) => self.set_trust(from, to, trusts),
-            Step::Doubt(from, to) => self.input(from, Input::Doubt(key(to))),
+            Step::Unresponsive(from, to) => self.input(from, Input::Unresponsive(key(to))),
             Step::Own(from, large) => {
                 let size = if large {
                     MAX_BYTES_TO_STRANGERS + 1
@@ -542,7 +542,7 @@ enum Step {
     Hear(usize, usize),
     Cut(usize, usize),
     Trust(usize, usize, bool),
-    Doubt(usize, usize),
+    Unresponsive(usize, usize),
     Own(usize, bool),
     Load(usize, u16),
     Introduce(usize, usize),
@@ -560,7 +560,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         24 => (at(), side()).prop_map(|(a, b)| Step::Hear(a, b)),
         1 => (at(), side()).prop_map(|(a, b)| Step::Cut(a, b)),
         2 => (host(), host(), any::<bool>()).prop_map(|(a, b, c)| Step::Trust(a, b, c)),
-        1 => (host(), host()).prop_map(|(a, b)| Step::Doubt(a, b)),
+        1 => (host(), host()).prop_map(|(a, b)| Step::Unresponsive(a, b)),
         1 => (host(), any::<bool>()).prop_map(|(a, b)| Step::Own(a, b)),
         1 => (host(), 0..3_u16).prop_map(|(a, b)| Step::Load(a, b)),
         1 => (host(), host()).prop_map(|(a, b)| Step::Introduce(a, b)),

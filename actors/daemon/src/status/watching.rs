@@ -1,7 +1,7 @@
-//! Who watches whom: a state machine without clock, link or actor.
+//! Activity monitoring between neighbours, as a pure state machine (no clock, links or actors).
 //!
-//! A daemon asks its neighbours for their activity only while somebody looks, and they send it only when it changes.
-//! So neither an idle mesh nor one that nobody watches has any traffic of this kind.
+//! A daemon subscribes to its neighbours' activity only while a user is watching, and they send it
+//! only when it changes. An idle or unwatched mesh therefore has no monitoring traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,27 +10,28 @@ use flotilla_messages::port::activity::{Activities, Activity, SAMPLE_SECONDS, SA
 use flotilla_messages::port::status::WatchMessage;
 use flotilla_net::link::LinkId;
 
-/// How long after the last look the activity of neighbours is still wanted.
-const INTEREST_SECONDS: u64 = 30;
+/// How long the subscriptions to neighbours stay active after the last poll.
+const SUBSCRIPTION_SECONDS: u64 = 30;
 
 /// Messages to send.
 type WatchOutbox = Vec<(LinkId, WatchMessage)>;
 
-/// The activities around one daemon. Times are seconds since 1970, so that the last hour includes a suspension.
+/// The activity of a daemon and its neighbours. Times are in seconds since 1970, so that the
+/// one-hour history includes time spent suspended.
 #[derive(Debug, Default)]
-pub struct Watching {
+pub struct ActivityMonitor {
     own: Activity,
-    /// The links that want `own`.
+    /// The links that subscribe to `own`.
     watchers: BTreeSet<LinkId>,
-    /// The links that were asked, each with its latest answer.
+    /// The links that this daemon subscribes to, each with its latest report.
     watched: BTreeMap<LinkId, Option<Activity>>,
-    last_look: u64,
-    /// The mean and the number of looks in each period of [`SAMPLE_SECONDS`].
+    last_poll: u64,
+    /// For each period of [`SAMPLE_SECONDS`], the mean of its samples and the number of polls.
     hour: BTreeMap<u64, (Sample, f32)>,
 }
 
-impl Watching {
-    /// Notes that this machine's activity has changed.
+impl ActivityMonitor {
+    /// Updates this machine's activity, and notifies the subscribers.
     pub fn set_own(&mut self, own: Activity) -> WatchOutbox {
         self.own = own;
         self.watchers.iter().map(|link| self.tell(*link)).collect()
@@ -40,7 +41,7 @@ impl Watching {
         (link, WatchMessage::Activity(Box::new(self.own.clone())))
     }
 
-    /// Handles a message of a trusted neighbour.
+    /// Handles a message from a trusted neighbour.
     pub fn message(&mut self, now: u64, link: LinkId, message: WatchMessage) -> WatchOutbox {
         let mut outbox = Vec::new();
         match message {
@@ -52,7 +53,7 @@ impl Watching {
             WatchMessage::End => {
                 self.watchers.remove(&link);
             }
-            WatchMessage::Activity(_) if now.abs_diff(self.last_look) > INTEREST_SECONDS => {
+            WatchMessage::Activity(_) if now.abs_diff(self.last_poll) > SUBSCRIPTION_SECONDS => {
                 if self.watched.remove(&link).is_some() {
                     outbox.push((link, WatchMessage::End));
                 }
@@ -72,13 +73,14 @@ impl Watching {
         self.watched.remove(&link);
     }
 
-    /// Returns what is known of these neighbours, adds it to the last hour, and asks those that were not asked yet.
+    /// Returns the latest activity of these neighbours, records it in the history, and subscribes
+    /// to any new ones.
     pub fn look(
         &mut self,
         now: u64,
         neighbours: BTreeMap<Fingerprint, LinkId>,
     ) -> (Activities, WatchOutbox) {
-        self.last_look = now;
+        self.last_poll = now;
         let mut outbox = Vec::new();
         let mut all = Activities {
             own: self.own.clone(),
@@ -131,13 +133,13 @@ mod tests {
         WatchMessage::Activity(Box::new(activity))
     }
 
-    fn look(watching: &mut Watching, now: u64) -> (Activities, WatchOutbox) {
+    fn look(watching: &mut ActivityMonitor, now: u64) -> (Activities, WatchOutbox) {
         watching.look(now, [(Fingerprint([1; 32]), LINK)].into())
     }
 
     #[test]
     fn an_activity_goes_only_to_those_who_watch() {
-        let mut watching = Watching::default();
+        let mut watching = ActivityMonitor::default();
         assert_eq!(watching.set_own(busy(1)), []);
         assert_eq!(
             watching.message(NOW, LINK, WatchMessage::Begin),
@@ -151,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_neighbour_is_asked_once_and_released_when_nobody_looks() {
-        let mut watching = Watching::default();
+        let mut watching = ActivityMonitor::default();
         assert_eq!(look(&mut watching, NOW).1, [(LINK, WatchMessage::Begin)]);
         assert_eq!(watching.message(NOW, LINK, told(busy(60))), []);
         let (all, outbox) = look(&mut watching, NOW + 1);
@@ -174,7 +176,7 @@ mod tests {
 
     #[test]
     fn what_a_neighbour_says_is_cut_and_escaped() {
-        let mut watching = Watching::default();
+        let mut watching = ActivityMonitor::default();
         look(&mut watching, NOW);
         let subject = Subject {
             tree: "x".repeat(999),
@@ -198,7 +200,7 @@ mod tests {
 
     #[test]
     fn the_last_hour_has_means_and_gaps() {
-        let mut watching = Watching::default();
+        let mut watching = ActivityMonitor::default();
         let mut hour = Vec::new();
         for (now, per_minute) in [(NOW - 3600, 600), (NOW, 60), (NOW + 1, 180), (NOW + 60, 0)] {
             watching.set_own(busy(per_minute));

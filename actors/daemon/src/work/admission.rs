@@ -1,4 +1,4 @@
-//! The checks before anything is done for a client: of its packet, and of each of its test cases.
+//! Validates a client's work packet, and each of its test cases, before anything is run.
 
 use std::env::consts::{ARCH, OS};
 use std::path::{Component, Path};
@@ -17,14 +17,14 @@ pub struct AdmissionPolicy {
     pub client: Fingerprint,
     /// This machine's key.
     pub own: Fingerprint,
-    /// The link's exporter value.
+    /// The link's TLS exporter value, which is unique to the connection.
     pub exporter: [u8; 32],
     /// The libraries and the processor that engines find on this machine.
     pub machine: Arc<Machine>,
 }
 
-/// Why a packet or a test case is refused. The text is sent to the client, whose own words are
-/// escaped in it.
+/// Why a packet or a test case is rejected. The message is sent to the client, and any
+/// client-supplied strings in it are escaped.
 #[derive(Debug, thiserror::Error)]
 pub enum AdmissionError {
     #[error(transparent)]
@@ -48,17 +48,17 @@ pub enum AdmissionError {
     Outside(&'static str, String),
     #[error("{0} '{text}' is not below the root", text = untrusted_text(.1, SHORT))]
     NotAPath(&'static str, String),
-    #[error("{0} is a file made for the test")]
-    MadeFile(&'static str),
+    #[error("{0} cannot be a file generated for the test")]
+    GeneratedFile(&'static str),
     #[error("the variable '{}' is reserved for the peer", untrusted_text(.0, NAME))]
     ReservedVariable(String),
 }
 
-/// Opens a packet. Accepts it if it comes from this client, is for this machine and this link, and the machine can run
-/// its engine.
+/// Verifies and decodes a packet. It is accepted only if this client signed it, it is addressed to
+/// this machine and this link, and the machine can run its engine.
 ///
 /// # Errors
-/// The reason for the refusal.
+/// Returns the reason for the rejection.
 pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, AdmissionError> {
     let SignedPacket { issuer, content } = SignedPacket::open(bytes)?;
     if issuer != policy.client {
@@ -71,13 +71,14 @@ pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, Admis
         return Err(AdmissionError::OtherConnection);
     }
     if let Engine::Native(native) = &content.engine {
-        fits(native, &policy.machine)?;
+        check_engine(native, &policy.machine)?;
     }
     Ok(content)
 }
 
-/// Checks whether programs can run here, as far as that is known before they have arrived.
-fn fits(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
+/// Checks whether the engine can run here, as far as that can be determined before its files
+/// arrive.
+fn check_engine(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
     if native.os != OS || !runs_here(&native.arch) {
         return Err(AdmissionError::OtherPlatform {
             os: native.os.clone(),
@@ -91,7 +92,7 @@ fn fits(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
         let Some(program) = probe.first() else {
             return Err(AdmissionError::Malformed("an empty probe"));
         };
-        below("the probe", program)?;
+        check_below_root("the probe", program)?;
         if probe.iter().any(|word| word.contains('\0')) {
             return Err(AdmissionError::Malformed("a probe with a NUL"));
         }
@@ -101,8 +102,9 @@ fn fits(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
         .iter()
         .chain(native.elsewhere.iter().map(|elsewhere| &elsewhere.place))
     {
-        below("the directory", place)?;
-        // Directories of libraries become a colon-separated list.
+        check_below_root("the directory", place)?;
+        // Library directories are joined into a colon-separated list, where an empty entry or a
+        // colon would add another directory.
         if place.is_empty() || place.contains(':') {
             return Err(AdmissionError::InvalidDirectory(place.clone()));
         }
@@ -110,17 +112,19 @@ fn fits(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
     Ok(())
 }
 
-/// Checks that a test case names nothing outside the workspace. What its program does is not checked here.
+/// Checks that a test case refers to nothing outside the workspace. This does not restrict what its
+/// program does.
 ///
 /// # Errors
-/// The reason for the refusal.
+/// Returns the reason for the rejection.
 pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
     if !case.prefix.is_empty() {
         return Err(AdmissionError::Malformed(
             "a command prefix is only allowed on the client's machine",
         ));
     }
-    // The program of a service may be one of this machine, by its name. Any test could start that as well.
+    // A service may run a program that is installed on this machine, by its bare name. Any test
+    // could start that program anyway.
     let is_name = |program: &Program| matches!(program, Program::Shell(Arg::Text(name)) if !name.contains('/'));
     let of_service = case
         .service
@@ -134,7 +138,7 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
     {
         match program {
             Program::Builtin => {}
-            Program::Shell(Arg::Path(path)) => below("the program", path)?,
+            Program::Shell(Arg::Path(path)) => check_below_root("the program", path)?,
             Program::Shell(_) => {
                 return Err(AdmissionError::Malformed(
                     "a program that is not below the root",
@@ -145,31 +149,31 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
     let setup_args = case.preparing_commands().flat_map(|command| &command.args);
     for arg in case.all_args().chain(setup_args) {
         match arg {
-            Arg::Path(path) | Arg::Embedded { path, .. } => below("an argument", path)?,
+            Arg::Path(path) | Arg::Embedded { path, .. } => check_below_root("an argument", path)?,
             Arg::Text(_) | Arg::Compiled | Arg::Harness => {}
         }
     }
     if let Some(file) = &case.expected_file {
-        file_below("the expected output", file)?;
+        check_file_below_root("the expected output", file)?;
     }
     let process = case.process.as_deref();
     if let Some(file) = case.input() {
-        file_below("the input", file)?;
+        check_file_below_root("the input", file)?;
     }
     if let Some(dir) = process.and_then(|process| process.dir.as_ref()) {
-        file_below("the working directory", dir)?;
+        check_file_below_root("the working directory", dir)?;
     }
     for recipe in case.all_recipes() {
         for part in recipe.all_parts() {
             match part {
                 Part::Text(_) => {}
                 Part::File(path) | Part::QuotedFile(path) | Part::QuotedPath(path) => {
-                    below("a part of the test's file", path)?;
+                    check_below_root("a part of the test's file", path)?;
                 }
             }
         }
         for path in &recipe.beside {
-            below("a file beside the test's", path)?;
+            check_below_root("a file beside the test's", path)?;
         }
     }
     let supplied = process
@@ -186,17 +190,17 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
     }
 }
 
-/// Checks a file that this machine opens itself, and which must therefore be one of the tree.
-fn file_below(what: &'static str, file: &Arg) -> Result<(), AdmissionError> {
+/// Checks a file that the peer opens itself, which must therefore be part of the tree.
+fn check_file_below_root(what: &'static str, file: &Arg) -> Result<(), AdmissionError> {
     match file {
-        Arg::Path(path) | Arg::Embedded { path, .. } => below(what, path),
-        Arg::Compiled | Arg::Harness => Err(AdmissionError::MadeFile(what)),
+        Arg::Path(path) | Arg::Embedded { path, .. } => check_below_root(what, path),
+        Arg::Compiled | Arg::Harness => Err(AdmissionError::GeneratedFile(what)),
         Arg::Text(text) => Err(AdmissionError::NotAPath(what, text.to_string())),
     }
 }
 
-/// Checks that a path consists of names only, so that it stays below the root.
-fn below(what: &'static str, path: &str) -> Result<(), AdmissionError> {
+/// Checks that a path has only normal components, so that it stays below the root.
+fn check_below_root(what: &'static str, path: &str) -> Result<(), AdmissionError> {
     let names = |component| matches!(component, Component::Normal(_) | Component::CurDir);
     if Path::new(path).components().all(names) && !path.contains('\0') {
         Ok(())

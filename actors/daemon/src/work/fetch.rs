@@ -1,10 +1,12 @@
-//! Transfers large blobs from peer to peer: fetches them, and serves them.
+//! Peer-to-peer transfer of large blobs, both the fetching and the serving side.
 //!
-//! Both ends are trusted to run tests, but not to keep to the protocol. The fetching end accepts only the blobs that it
-//! requested, verifies them by their digests, and limits how long it waits. The serving end reads a piece from the disk
-//! only when the piece before it is being sent, and serves only a few peers at a time.
+//! Both sides are trusted to run tests, but not to follow the protocol. The fetching side accepts
+//! only the blobs that it requested, verifies their digests, and enforces timeouts. The serving
+//! side reads a piece from disk only once the previous piece is being sent, and serves only a few
+//! peers concurrently.
 //!
-//! The client chooses no address: the holder is dialled on the host where it has proved its key to this daemon.
+//! The client cannot choose the address: the holder is dialled on the host where it proved its key
+//! to this daemon.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -22,41 +24,43 @@ use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::SHORT;
-use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, WaitForCapacity};
-use flotilla_runtime::rate_limit::StrangerLog;
+use flotilla_net::link::{
+    Close, Link, LinkEvent, LinkId, LinkUpdate, SendMessage, WaitForCapacity,
+};
+use flotilla_runtime::rate_limit::LogRateLimit;
 use tokio::time::{Instant, timeout};
 
-use super::input_store::{Cut, Fetched, StoreError, StoreThread};
+use super::input_store::{BlobPiece, Fetched, StoreError, StoreThread};
 use super::refuse;
 use super::session::Input;
 use crate::port::Port;
 use crate::registry::GetWorkAddress;
 
-/// The maximum time until there is room to send the next piece.
+/// How long to wait for send capacity for the next piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum duration of a whole fetch, even if it keeps making progress.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
-/// The interval at which the limits of a fetch are checked.
-const CHECK_EVERY: Duration = Duration::from_millis(100);
-/// A piece is passed to the link only when at most this number of bytes wait to be sent.
+/// How often a fetch checks its timeouts.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// A piece is passed to the link only when at most this many bytes are queued for sending.
 const MAX_UNSENT: usize = 2 << 20;
-/// The maximum number of peers served at a time.
+/// The maximum number of peers served concurrently.
 pub const MAX_SERVED: usize = 4;
 
-/// The way to the Work ports of other peers.
+/// Everything needed to connect to other peers' Work ports.
 #[derive(Clone)]
 pub struct Peers {
     port: Port,
     /// The address that this daemon's Work port listens on.
     own: SocketAddr,
-    /// Knows where peers are.
+    /// Looks up the addresses of peers.
     registry: Recipient<GetWorkAddress>,
-    /// Limits the log lines about failed fetches, by client and across jobs.
-    failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
+    /// Rate-limits log lines about failed fetches, per client and across jobs.
+    failures: Rc<RefCell<LogRateLimit<Fingerprint>>>,
 }
 
 impl Peers {
-    /// Creates the way to the peers that `registry` knows, from the port that listens on `own`.
+    /// Creates a handle that dials the peers in `registry` from the port that listens on `own`.
     pub fn new(port: Port, own: SocketAddr, registry: Recipient<GetWorkAddress>) -> Self {
         Self {
             port,
@@ -67,8 +71,9 @@ impl Peers {
     }
 }
 
-/// Whether a client may have this address dialled by a daemon that listens on `own`. Services on loopback count on being
-/// out of reach of other machines; but if the daemon listens only there, its clients are on this machine anyway.
+/// Whether a client may make a daemon that listens on `own` dial `address`. Services on loopback
+/// rely on being unreachable from other machines. But if the daemon itself listens only on
+/// loopback, its clients are local anyway.
 fn may_dial(own: SocketAddr, address: SocketAddr) -> bool {
     let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
     is_loopback(own) || !is_loopback(address)
@@ -76,17 +81,17 @@ fn may_dial(own: SocketAddr, address: SocketAddr) -> bool {
 
 /// The actor that fetches blobs from one peer.
 pub struct Fetcher {
-    /// The blobs in it are those that have not arrived yet.
+    /// The request. Blobs are removed from it as they arrive.
     request: FetchRequest,
     /// The number of blobs that the job still lacks, from any source.
     left: usize,
     inputs: StoreThread,
     ended: Recipient<Input>,
     link: Option<Addr<Link<WorkMessage>>>,
-    failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
+    failures: Rc<RefCell<LogRateLimit<Fingerprint>>>,
     begun: Instant,
-    /// Since when the next piece is awaited; `None` while one is being stored.
-    awaited: Option<Instant>,
+    /// When the wait for the next piece started; `None` while one is being stored.
+    waiting_since: Option<Instant>,
     is_over: bool,
 }
 
@@ -100,10 +105,10 @@ pub struct FetchRequest {
     pub blobs: BTreeSet<Digest>,
     /// The peer that has the blobs.
     pub holder: Fingerprint,
-    /// The client's permission.
+    /// The ticket with which the client authorises the fetch.
     pub ticket: Ticket,
     /// How long to wait for each piece.
-    pub patience: Duration,
+    pub piece_timeout: Duration,
 }
 
 /// Stops a fetch when its blobs are no longer needed.
@@ -112,8 +117,8 @@ pub struct FetchRequest {
 pub struct StopFetch;
 
 impl Fetcher {
-    /// Dials the holder and requests the blobs. `ended` is notified whenever the fetch ends, except after
-    /// [`StopFetch`].
+    /// Dials the holder and requests the blobs. `ended` is notified whenever the fetch ends, except
+    /// after [`StopFetch`].
     pub fn start(
         request: FetchRequest,
         peers: &Peers,
@@ -149,7 +154,7 @@ impl Fetcher {
                 link: None,
                 failures,
                 begun: now,
-                awaited: Some(now),
+                waiting_since: Some(now),
                 is_over: false,
             }
         })
@@ -171,20 +176,20 @@ impl Fetcher {
             context.stop();
             return;
         }
-        if let Some(left_out) = self
+        if let Some(suppressed) = self
             .failures
             .borrow_mut()
             .pass(Instant::now().into_std(), self.request.client)
         {
             let count = self.request.blobs.len();
-            log::info!(target: "work", "cannot fetch {count} blobs from another peer: {why}{left_out}");
+            log::info!(target: "work", "cannot fetch {count} blobs from another peer: {why}{suppressed}");
         }
         let job = self.request.job;
         let blobs = self.request.blobs.clone();
         let given_up = self.inputs.ask(move |store| store.give_up(job, &blobs));
         context.spawn(wrap_future::<_, Self>(given_up).map(|left, this, context| {
             let missing: Vec<_> = this.request.blobs.iter().copied().collect();
-            // If the store has failed, the session ends by itself.
+            // If the store has failed, the session stops by itself.
             let left = left.unwrap_or(missing.len());
             this.ended.do_send(Input::Fetched { left, missing });
             context.stop();
@@ -192,7 +197,7 @@ impl Fetcher {
     }
 
     fn put(&mut self, pack: Pack) -> ResponseActFuture<Self, ()> {
-        self.awaited = None;
+        self.waiting_since = None;
         let job = self.request.job;
         let only = self.request.blobs.clone();
         let put = self
@@ -203,7 +208,7 @@ impl Fetcher {
                 _ if this.is_over => {}
                 Ok(Fetched { left, whole }) => {
                     this.left = left;
-                    this.awaited = Some(Instant::now());
+                    this.waiting_since = Some(Instant::now());
                     this.request.blobs.retain(|digest| !whole.contains(digest));
                     if this.request.blobs.is_empty() {
                         this.end("done", context);
@@ -219,10 +224,10 @@ impl Actor for Fetcher {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        context.run_interval(CHECK_EVERY, |this, context| {
+        context.run_interval(CHECK_INTERVAL, |this, context| {
             let is_late = this
-                .awaited
-                .is_some_and(|since| since.elapsed() > this.request.patience);
+                .waiting_since
+                .is_some_and(|since| since.elapsed() > this.request.piece_timeout);
             if is_late || this.begun.elapsed() > FETCH_TIMEOUT {
                 this.end("timed out", context);
             }
@@ -230,11 +235,15 @@ impl Actor for Fetcher {
     }
 }
 
-impl Handler<LinkNews<WorkMessage>> for Fetcher {
+impl Handler<LinkUpdate<WorkMessage>> for Fetcher {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
-        match news.what {
+    fn handle(
+        &mut self,
+        update: LinkUpdate<WorkMessage>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        match update.what {
             _ if self.is_over => {}
             LinkEvent::Up(up) => {
                 let blobs = self.request.blobs.iter().copied().collect();
@@ -243,11 +252,14 @@ impl Handler<LinkNews<WorkMessage>> for Fetcher {
                     ticket: self.request.ticket.clone(),
                 }));
             }
-            // The link reads on when the pack is stored.
+            // The link resumes reading once the pack is stored.
             LinkEvent::Message(WorkMessage::Pack(pack)) => return self.put(pack),
             LinkEvent::Message(WorkMessage::Queue { .. } | WorkMessage::Draining) => {}
             LinkEvent::Message(WorkMessage::Refused { reason }) => {
-                self.end(&format!("it says: {}", reason.sanitized(SHORT)), context);
+                self.end(
+                    &format!("rejected by the peer: {}", reason.sanitized(SHORT)),
+                    context,
+                );
             }
             LinkEvent::Message(_) => self.end("it violated the protocol", context),
             LinkEvent::Ended(end) => self.end(&end.to_string(), context),
@@ -271,7 +283,7 @@ impl Handler<StopFetch> for Fetcher {
     }
 }
 
-/// Why blobs were not sent to another peer. The text is sent there.
+/// Why blobs could not be served. The message is sent to the fetching peer.
 #[derive(Debug, thiserror::Error)]
 enum ServeError {
     #[error("blob {0} is not among the job's large files")]
@@ -284,8 +296,8 @@ enum ServeError {
     Closed,
 }
 
-/// Returns the blobs and the ticket if the first message of a link is a request for blobs that may
-/// be answered. The ticket has not been checked.
+/// Returns the blobs and the ticket if a link's first message is an acceptable fetch request. The
+/// ticket has not been checked.
 pub fn as_request(message: &WorkMessage, is_trusted: bool) -> Option<(&[Digest], &Ticket)> {
     match message {
         WorkMessage::Fetch { blobs, ticket } if is_trusted && blobs.len() <= MAX_FETCHED => {
@@ -295,7 +307,8 @@ pub fn as_request(message: &WorkMessage, is_trusted: bool) -> Option<(&[Digest],
     }
 }
 
-/// Sends another peer the requested blobs of the job on this link. `_held` counts this transfer until it is over.
+/// Sends blobs of the job on link `job` to another peer. Holding `_held` makes this transfer count
+/// towards [`MAX_SERVED`] until it finishes.
 pub async fn serve(
     link: Addr<Link<WorkMessage>>,
     inputs: StoreThread,
@@ -303,7 +316,7 @@ pub async fn serve(
     blobs: Vec<Digest>,
     _held: Rc<()>,
 ) {
-    match give(&link, &inputs, job, blobs).await {
+    match send_blobs(&link, &inputs, job, blobs).await {
         Ok(()) => link.do_send(Close {
             reason: "done".into(),
         }),
@@ -311,7 +324,7 @@ pub async fn serve(
     }
 }
 
-async fn give(
+async fn send_blobs(
     link: &Addr<Link<WorkMessage>>,
     inputs: &StoreThread,
     job: LinkId,
@@ -321,9 +334,9 @@ async fn give(
         let mut next = Some(0);
         while let Some(offset) = next {
             let cut = inputs
-                .ask(move |store| store.cut_out(job, digest, offset))
+                .ask(move |store| store.read_piece(job, digest, offset))
                 .await?;
-            let Cut { pack, next: after } = cut.ok_or(ServeError::Unknown(digest))?;
+            let BlobPiece { pack, next: after } = cut.ok_or(ServeError::Unknown(digest))?;
             // If the link has ended instead, sending fails below.
             if timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MAX_UNSENT)))
                 .await
@@ -340,30 +353,30 @@ async fn give(
     Ok(())
 }
 
-/// The maximum number of fetches at a time.
-const MAX_AT_ONCE: u32 = 2;
-/// The maximum number of fetches of one job.
+/// The maximum number of concurrent fetches.
+const MAX_CONCURRENT_FETCHES: u32 = 2;
+/// The maximum number of fetches per job.
 const MAX_FETCHES: u32 = 32;
 /// After this many failed fetches, the client sends everything itself.
 const MAX_FAILURES: u32 = 3;
 
-/// The answer to an `Elsewhere`.
+/// How to respond to an `Elsewhere` message.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Referral {
     /// Fetch the blobs.
     Followed,
     /// Request the blobs from the client again.
     Declined,
-    /// The client breaks the protocol, in this way.
+    /// The client violated the protocol, as described.
     Refused(&'static str),
 }
 
-/// The blobs that one job was told to fetch from other peers.
+/// Tracks the blobs that a client has told its job to fetch from other peers.
 #[derive(Debug, Default)]
 pub struct Referrals {
     /// The blobs that were requested in this round.
     wanted: BTreeSet<Digest>,
-    /// The blobs for which the client has named a holder, in any round.
+    /// The blobs for which the client has specified a holder, in any round.
     named: BTreeSet<Digest>,
     begun: u32,
     running: u32,
@@ -371,12 +384,12 @@ pub struct Referrals {
 }
 
 impl Referrals {
-    /// A round begins in which these blobs are requested.
+    /// Starts a round in which these blobs are requested.
     pub fn wanted(&mut self, blobs: &[Digest]) {
         self.wanted = blobs.iter().copied().collect();
     }
 
-    /// The client names a holder of these blobs.
+    /// Decides how to respond when the client specifies a holder for these blobs.
     pub fn refer(&mut self, blobs: &[Digest]) -> Referral {
         if blobs.is_empty() || !blobs.iter().all(|blob| self.wanted.contains(blob)) {
             return Referral::Refused("a source of blobs that were not requested");
@@ -384,7 +397,10 @@ impl Referrals {
         if !blobs.iter().all(|blob| self.named.insert(*blob)) {
             return Referral::Refused("a second source of one blob");
         }
-        if self.running >= MAX_AT_ONCE || self.begun >= MAX_FETCHES || self.failed >= MAX_FAILURES {
+        if self.running >= MAX_CONCURRENT_FETCHES
+            || self.begun >= MAX_FETCHES
+            || self.failed >= MAX_FAILURES
+        {
             return Referral::Declined;
         }
         self.begun += 1;
@@ -392,13 +408,13 @@ impl Referrals {
         Referral::Followed
     }
 
-    /// A fetch has ended, with all of its blobs or not.
+    /// Records the end of a fetch. `complete` is true if all of its blobs arrived.
     pub fn ended(&mut self, complete: bool) {
         self.running = self.running.saturating_sub(1);
         self.failed += u32::from(!complete);
     }
 
-    /// Whether any fetch is under way.
+    /// Whether any fetch is in flight.
     pub fn is_fetching(&self) -> bool {
         self.running > 0
     }

@@ -1,6 +1,7 @@
-//! The inputs of clients on this machine's disk: the blob store, and a workspace for each job.
+//! On-disk storage for clients' inputs: the blob store, and a workspace for each job.
 //!
-//! All of it blocks, so it runs on a thread of its own. A job is named by the link of its client.
+//! All operations block, so they run on a dedicated thread. A job is identified by its client's
+//! link.
 
 #![allow(
     clippy::disallowed_methods,
@@ -15,9 +16,9 @@ use std::{fs, io};
 use actix::{Actor, Addr, Handler, Message, MessageResult, SyncArbiter, SyncContext};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{
-    Base, DifferencePiece, Digest, MAX_BASES, MAX_DIRECTORY_SIZE, MAX_PATCHED_SIZE, Pack,
-    PackError, PackPart, Packer, Survey as Tree, SurveyError, TreeLimits, Unpacked,
-    max_difference_size, patch, survey,
+    Base, DifferencePiece, Digest, Inventory as Tree, InventoryError, MAX_BASES,
+    MAX_DIRECTORY_SIZE, MAX_PATCHED_SIZE, Pack, PackError, PackPart, Packer, TreeLimits, Unpacked,
+    max_difference_size, patch, take_inventory,
 };
 use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
@@ -27,7 +28,7 @@ use flotilla_os::files::create_private_dirs;
 use flotilla_os::linux::trash::remove_tree;
 use flotilla_store::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use flotilla_store::cleaning::Retention;
-use flotilla_store::workspace::{Laying, Workspace, WorkspaceError};
+use flotilla_store::workspace::{Workspace, WorkspaceError, WorkspaceUpdate};
 use walkdir::WalkDir;
 
 /// Where inputs are stored, and the limits of the store.
@@ -39,23 +40,24 @@ pub struct StorePaths {
     pub work: PathBuf,
     /// The maximum size of all blobs in bytes.
     pub limit: u64,
-    /// What is kept of the inputs that no job uses.
+    /// The retention policy for inputs that no job is using.
     pub retention: Retention,
     /// The user and group id of tests, if not those of this process.
     pub user: Option<u32>,
 }
 
-/// The reason why a job's inputs cannot be provided. Its text reads well after "cannot work for you: ".
+/// Why a job's inputs cannot be provided. The message is worded to follow "cannot run your tests:
+/// ".
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// A system call failed.
     #[error("cannot {doing} {}: {source}", path.display())]
     Io {
-        /// The operation that was tried.
+        /// The operation that failed.
         doing: &'static str,
-        /// The directory that it was tried on.
+        /// The directory that it failed on.
         path: PathBuf,
-        /// The error of the system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The blob store failed, or rejected a blob.
@@ -66,30 +68,30 @@ pub enum StoreError {
     Workspace(#[from] WorkspaceError),
     /// The tree is malformed, or exceeds its limits.
     #[error(transparent)]
-    Tree(#[from] SurveyError),
+    Tree(#[from] InventoryError),
     /// The received bytes are not a valid pack.
     #[error(transparent)]
     Pack(#[from] PackError),
     /// A blob arrived that was not requested.
     #[error("received blob {0}, which was not requested")]
-    Unasked(Digest),
+    Unrequested(Digest),
     /// The size of a blob does not fit its use in the tree.
     #[error("received blob {digest} with {total} bytes, expected {expected}")]
     Total {
         /// The digest of the blob.
         digest: Digest,
-        /// The size that the sender states, in bytes.
+        /// The size that the sender declared, in bytes.
         total: u64,
         /// The size or the kind that the tree requires.
         expected: String,
     },
-    /// A difference is against a base that this machine did not name, or is too large.
+    /// A binary delta refers to a base blob that this machine did not accept, or is too large.
     #[error("received a difference for blob {0} that cannot be accepted")]
     Difference(Digest),
     /// The disk is too small for a workspace that needs this many more bytes.
     #[error("not enough disk space for {} MiB of inputs (work.min-free-disk)", .0.div_ceil(1 << 20))]
     TooLarge(u64),
-    /// The store is full while other jobs use it. The client may try again.
+    /// The store is full because other jobs are using it. The client may retry.
     #[error("the inputs of other runs fill its store (work.store-limit)")]
     Crowded,
     /// There is no such job.
@@ -101,7 +103,7 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// Whether the store's directory is the cause, and not what the client has sent.
+    /// Whether the error is caused by the store's directory, rather than by data from the client.
     pub(super) fn is_about_disk(&self) -> bool {
         matches!(
             self,
@@ -115,10 +117,10 @@ impl StoreError {
     }
 }
 
-/// What a job lacks.
+/// The inputs that a job is missing.
 #[derive(Debug)]
-pub enum Lack {
-    /// These blobs, as far as its tree is known.
+pub enum MissingInputs {
+    /// These blobs, from the part of the tree that is known so far.
     Blobs(Vec<Digest>),
     /// Everything: the store is empty.
     All,
@@ -127,17 +129,17 @@ pub enum Lack {
 /// The result of [`InputStore::put`].
 #[derive(Debug)]
 pub struct StoredPack {
-    /// The number of blobs still to come, including `large`.
+    /// The number of blobs still outstanding, including `large`.
     pub left: usize,
-    /// Large files that must be requested: all of them after the last directory of a client that sends all, or the one
-    /// that a difference did not give.
+    /// Large files that must be requested: all of them, once a client that pushes its whole tree
+    /// has sent the last directory, or else the one file whose difference could not be applied.
     pub large: Vec<Digest>,
 }
 
 /// The result of [`InputStore::put_fetched`].
 #[derive(Debug)]
 pub struct Fetched {
-    /// The number of blobs still to come, of all that the job wants.
+    /// The number of blobs still outstanding for the whole job.
     pub left: usize,
     /// The blobs of the pack that are now complete.
     pub whole: Vec<Digest>,
@@ -145,10 +147,10 @@ pub struct Fetched {
 
 /// A piece of a blob.
 #[derive(Debug)]
-pub struct Cut {
+pub struct BlobPiece {
     /// A pack with this piece only.
     pub pack: Pack,
-    /// Where the next piece begins, in bytes; `None` after the last one.
+    /// The byte offset of the next piece; `None` after the last one.
     pub next: Option<u64>,
 }
 
@@ -161,7 +163,7 @@ pub struct Place {
     pub tmp: PathBuf,
 }
 
-/// The thread of an [`InputStore`]. It does its tasks in the order in which they are given.
+/// A handle to the thread of an [`InputStore`]. Tasks run in the order in which they are enqueued.
 #[derive(Clone)]
 pub struct StoreThread(Addr<InputStore>);
 
@@ -176,13 +178,13 @@ impl StoreThread {
         }))
     }
 
-    /// Queues a task for which nobody waits.
+    /// Enqueues a task without waiting for it.
     pub fn order(&self, task: impl FnOnce(&mut InputStore) + Send + 'static) {
         self.0.do_send(Task(Box::new(task)));
     }
 
-    /// Queues a task at once, and returns its result. The task is skipped if the future is dropped
-    /// before its turn.
+    /// Enqueues a task immediately, and returns a future for its result. The task is skipped if the
+    /// future is dropped before it runs.
     pub fn ask<T, F>(&self, task: F) -> impl Future<Output = Result<T, StoreError>> + use<T, F>
     where
         T: Send + 'static,
@@ -228,33 +230,37 @@ struct StoreJob {
     pin: Option<PinId>,
     /// The files of the tree, once all directories are known.
     files: BTreeSet<Digest>,
-    /// Blobs that have not arrived yet, with the size that the tree states. For directories, the tree states none.
+    /// Blobs that have not arrived yet, with their sizes from the tree. The tree records no size
+    /// for directories.
     wanted: HashMap<Digest, Option<u64>>,
-    /// While the client sends all without being asked: what has arrived. It sends what other jobs have stored, too.
+    /// The blobs received so far while the client pushes its whole tree. The push includes blobs
+    /// that other jobs have already stored.
     pushed: Option<HashSet<Digest>>,
-    /// The bases that the client may use.
+    /// The blobs that the client may use as bases for differences (binary deltas).
     bases: Vec<Digest>,
-    /// What has arrived of the current difference.
+    /// The bytes of the current difference that have arrived so far.
     difference: Vec<u8>,
     root: Digest,
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
-    laying: Option<Laying>,
+    update: Option<WorkspaceUpdate>,
     /// The tree that tests run in, once it is laid out.
     laid: Option<Tree>,
     tmp: Option<PathBuf>,
 }
 
 impl StoreJob {
-    /// Returns the bytes that its missing blobs and the rest of its workspace will take.
-    fn bytes_to_come(&self) -> u64 {
+    /// Returns the disk space, in bytes, needed for the job's missing blobs and the rest of its
+    /// workspace.
+    fn bytes_needed(&self) -> u64 {
         self.wanted.values().flatten().sum::<u64>()
-            + self.laying.as_ref().map_or(0, Laying::bytes_left)
+            + self.update.as_ref().map_or(0, WorkspaceUpdate::bytes_left)
     }
 }
 
 impl InputStore {
-    /// Returns the blob store. The first call opens it, and removes temporary files that an earlier process left behind.
+    /// Returns the blob store. The first call opens it, and removes temporary files that an earlier
+    /// process left behind.
     fn store(&mut self) -> Result<&mut BlobStore, StoreError> {
         if self.store.is_none() {
             let store = BlobStore::open(&self.paths.blobs, self.paths.limit)?;
@@ -264,7 +270,7 @@ impl InputStore {
         self.store.as_mut().ok_or(StoreError::NoJob)
     }
 
-    /// Returns the size of the blob store, without opening it: its index takes memory.
+    /// Returns the size of the blob store without opening it, since its index uses memory.
     pub fn size(&self) -> StoreSize {
         let on_disk = || {
             let entries = WalkDir::new(&self.paths.blobs)
@@ -284,7 +290,7 @@ impl InputStore {
         }
     }
 
-    /// Returns a job, together with all that is needed to work on it.
+    /// Returns a job, together with the blob store and the paths.
     fn job(
         &mut self,
         id: LinkId,
@@ -294,15 +300,15 @@ impl InputStore {
         Ok((job, store, &self.paths))
     }
 
-    /// Returns what is missing of this client's tree. Begins the job if it has not begun. The answer
-    /// can be [`Lack::All`] only if the client `offers_all`.
-    pub fn survey(
+    /// Returns the missing parts of this client's tree, and creates the job if necessary. Returns
+    /// [`MissingInputs::All`] only if the client `offers_all`.
+    pub fn scan(
         &mut self,
         id: LinkId,
         client: Fingerprint,
         root: Digest,
         offers_all: bool,
-    ) -> Result<Lack, StoreError> {
+    ) -> Result<MissingInputs, StoreError> {
         let is_empty = self.store()?.usage().used == 0 && self.jobs.is_empty();
         if !self.jobs.contains_key(&id) {
             self.begin_job(id, client, root);
@@ -312,14 +318,15 @@ impl InputStore {
             log::debug!("the store is empty, so {client} sends its whole tree");
             let (job, ..) = self.job(id)?;
             job.pushed = Some(HashSet::new());
-            return Ok(Lack::All);
+            return Ok(MissingInputs::All);
         }
         log::debug!("{} blobs of {client} are missing", missing.len());
-        Ok(Lack::Blobs(missing))
+        Ok(MissingInputs::Blobs(missing))
     }
 
     fn begin_job(&mut self, id: LinkId, client: Fingerprint, root: Digest) {
-        // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
+        // Tests write to their workspace, so concurrent runs with the same key use KEY, KEY.2 and
+        // so on.
         let mut name = client.to_string();
         let mut number = 1;
         while self.jobs.values().any(|job| job.name == name) {
@@ -339,29 +346,30 @@ impl InputStore {
             difference: Vec::new(),
             root,
             workspace: None,
-            laying: None,
+            update: None,
             laid: None,
             tmp: None,
         };
         self.jobs.insert(id, job);
     }
 
-    /// Returns the blobs that must be requested next, and notes all that the job now waits for.
+    /// Returns the blobs to request next, and records everything that the job is now waiting for.
     ///
-    /// A directory's blob names its entries, so the tree becomes known level by level, and this is
-    /// called once for each level. Each call walks the known part again from the root. The call that
-    /// finds no directory missing begins the workspace and returns the missing files.
+    /// A directory's blob lists its entries, so the tree is discovered level by level, with one
+    /// call per level. Each call walks the known part again from the root. The call that finds no
+    /// directory missing starts laying out the workspace and returns the missing files.
     fn find_missing(&mut self, id: LinkId) -> Result<Vec<Digest>, StoreError> {
         let (job, store, paths) = self.job(id)?;
-        if let Some(laying) = &job.laying {
-            // All directories were present in an earlier survey, and are pinned.
-            let files = store.missing(laying.tree().files.keys().copied());
-            job.wanted = files_wanted(&files, laying.tree());
+        if let Some(update) = &job.update {
+            // An earlier call found all directories present, and pinned them.
+            let files = store.missing(update.tree().files.keys().copied());
+            job.wanted = files_wanted(&files, update.tree());
             return Ok(files);
         }
 
-        // A client that sends all cannot know what other jobs have stored meanwhile. A directory counts
-        // as missing until this client has sent it, or it would arrive unrequested and be refused.
+        // A client that pushes its whole tree cannot know what other jobs have stored meanwhile.
+        // Treat a directory as missing until this client has sent it, or it would be rejected as
+        // unrequested when it arrives.
         let is_to_come = |digest: &Digest| {
             job.pushed
                 .as_ref()
@@ -374,12 +382,14 @@ impl InputStore {
                 store.read(digest).map_err(StoreError::from)
             }
         };
-        let found = survey(job.root, &TreeLimits::default(), read)?;
+        let found = take_inventory(job.root, &TreeLimits::default(), read)?;
 
-        // The new pin is set before the old one goes, so that no blob of the job is unpinned in between.
+        // Create the new pin before releasing the old one, so that the job's blobs are never
+        // unpinned in between.
         let mut pinned: BTreeSet<_> = found.directories.iter().map(|place| place.digest).collect();
         pinned.extend(&found.missing);
-        // Files that will be pushed need no pin before they can arrive.
+        // While the client is still pushing directories, no file can arrive, so files are not
+        // pinned yet.
         if job.pushed.is_none() || found.missing.is_empty() {
             pinned.extend(found.files.keys());
         }
@@ -389,8 +399,8 @@ impl InputStore {
         }
         paths.retention.keep_free(&paths.work, store);
 
-        // Directories are requested first and alone. Files can be laid out as they arrive only once the whole tree is known,
-        // which soon makes up for one round trip per level.
+        // Directories are requested first, without any files. Files can be laid out as they arrive
+        // only once the whole tree is known, which easily outweighs one round trip per level.
         if !found.missing.is_empty() {
             job.wanted = found.missing.iter().map(|digest| (*digest, None)).collect();
             return Ok(found.missing);
@@ -398,8 +408,8 @@ impl InputStore {
         let mut files = store.missing(found.files.keys().copied());
         job.wanted = files_wanted(&files, &found);
         if let Some(arrived) = job.pushed.take() {
-            // A client that sends all sends the small files unasked, whether they are missing or not.
-            // Only the large ones are requested, because another peer may have them.
+            // A client that pushes its whole tree sends all small files, whether they are missing
+            // or not. Only the large ones are requested, because another peer may have them.
             let is_large = |size: &Option<u64>| size.is_some_and(|size| size >= LARGE_BLOB);
             job.wanted.retain(|_, size| is_large(size));
             files.retain(|digest| job.wanted.contains_key(digest));
@@ -418,12 +428,12 @@ impl InputStore {
                 none.insert(Workspace::open(work(paths)?.join(&job.name))?.owned_by(paths.user))
             }
         };
-        let bytes = job.laying.insert(workspace.begin(found)?).bytes_left();
+        let bytes = job.update.insert(workspace.begin(found)?).bytes_left();
         if !paths.retention.could_hold(&paths.work, store, bytes) {
             return Err(StoreError::TooLarge(bytes));
         }
         // The other jobs will need room, too.
-        let to_come = self.jobs.values().map(StoreJob::bytes_to_come).sum();
+        let to_come = self.jobs.values().map(StoreJob::bytes_needed).sum();
         let (_, store, paths) = self.job(id)?;
         paths.retention.make_room(&paths.work, store, to_come);
         Ok(files)
@@ -438,7 +448,7 @@ impl InputStore {
     ) -> Result<StoredPack, StoreError> {
         self.store_and_lay_out(id, pack, unpacked)?;
         let (job, ..) = self.job(id)?;
-        // A client that sends all does not wait for requests, so the next level of the tree must be
+        // A client that pushes its whole tree does not wait for requests, so the next level must be
         // known before its next pack is checked.
         let mut large = Vec::new();
         if job.pushed.is_some() && job.wanted.is_empty() {
@@ -446,7 +456,7 @@ impl InputStore {
         }
         let (job, ..) = self.job(id)?;
         if job.pushed.is_some() {
-            // What is missing is the next level of directories, which is on its way already.
+            // The missing blobs are the next level of directories, which is already in flight.
             large.clear();
         }
         Ok(StoredPack {
@@ -468,12 +478,12 @@ impl InputStore {
         let keep = || {
             store
                 .put(owner, pack, unpacked)
-                .map_err(|error| not_kept(error, is_shared))
+                .map_err(|error| store_error(error, is_shared))
         };
         let lay = || {
-            job.laying
+            job.update
                 .as_mut()
-                .map_or(Ok(()), |laying| laying.take(unpacked))
+                .map_or(Ok(()), |update| update.take(unpacked))
         };
         let (kept, laid) = rayon::join(keep, lay);
         kept?;
@@ -487,7 +497,7 @@ impl InputStore {
         Ok(())
     }
 
-    /// Returns those of a client's bases that are in the store, and lets its job use them.
+    /// Returns the offered bases that are in the store, and allows the job to use them.
     pub fn find_bases(&mut self, id: LinkId, offered: &[Base]) -> Result<Vec<Digest>, StoreError> {
         let (job, store, _) = self.job(id)?;
         let mut found = Vec::new();
@@ -501,7 +511,8 @@ impl InputStore {
         Ok(found)
     }
 
-    /// Takes a piece of a difference. With the last one, stores the blob, or has it requested again.
+    /// Accepts a piece of a difference. After the last piece, stores the patched blob, or requests
+    /// it in full if patching fails.
     pub fn put_difference(
         &mut self,
         id: LinkId,
@@ -511,7 +522,7 @@ impl InputStore {
         let (job, store, _) = self.job(id)?;
         let blob = piece.blob;
         let Some(&Some(size)) = job.wanted.get(&blob) else {
-            return Err(StoreError::Unasked(blob));
+            return Err(StoreError::Unrequested(blob));
         };
         job.difference.extend(&piece.bytes);
         if !job.bases.contains(&piece.base)
@@ -527,7 +538,7 @@ impl InputStore {
             match patch(&base, &difference, blob, size) {
                 Ok(bytes) => {
                     let kept = store.put_verified(blob, &bytes);
-                    kept.map_err(|error| not_kept(error, is_shared))?;
+                    kept.map_err(|error| store_error(error, is_shared))?;
                     job.wanted.remove(&blob);
                 }
                 Err(error) => {
@@ -542,17 +553,18 @@ impl InputStore {
         })
     }
 
-    /// Stores a pack from another peer, provided that it contains `only` these blobs.
+    /// Stores a pack from another peer. Fails if it contains a blob that is not in `only`.
     pub fn put_fetched(
         &mut self,
         id: LinkId,
         pack: &Pack,
         only: &BTreeSet<Digest>,
     ) -> Result<Fetched, StoreError> {
-        // The other peer may send only blobs that were requested from it, even if the job wants others too.
+        // The other peer may send only blobs that were requested from it, even if the job wants
+        // others too.
         let unpacked = pack.unpack()?;
         if let Some(part) = unpacked.parts().find(|part| !only.contains(&part.digest)) {
-            return Err(StoreError::Unasked(part.digest));
+            return Err(StoreError::Unrequested(part.digest));
         }
         let last = unpacked.parts().filter(PackPart::is_last);
         let whole = last.map(|part| part.digest).collect();
@@ -562,7 +574,7 @@ impl InputStore {
         })
     }
 
-    /// Discards the parts of these blobs that have arrived. Returns the number of blobs still to come.
+    /// Discards any partial data for these blobs. Returns the number of blobs still outstanding.
     pub fn give_up(&mut self, id: LinkId, blobs: &BTreeSet<Digest>) -> Result<usize, StoreError> {
         let (job, store, _) = self.job(id)?;
         for digest in blobs {
@@ -571,14 +583,14 @@ impl InputStore {
         Ok(job.wanted.len())
     }
 
-    /// Reads the piece of a large blob at this offset, to be sent to another peer. Returns `None` unless
-    /// the blob is in the store and is a file of this job.
-    pub fn cut_out(
+    /// Reads the piece of a large blob at this offset, to be sent to another peer. Returns `None`
+    /// unless the blob is in the store and is a file of this job.
+    pub fn read_piece(
         &mut self,
         id: LinkId,
         digest: Digest,
         offset: u64,
-    ) -> Result<Option<Cut>, StoreError> {
+    ) -> Result<Option<BlobPiece>, StoreError> {
         if !self
             .jobs
             .get(&id)
@@ -598,23 +610,24 @@ impl InputStore {
             offset,
             bytes: &bytes,
         })?;
-        Ok(Some(Cut {
+        Ok(Some(BlobPiece {
             pack: packer.finish()?,
             next: (end < total).then_some(end),
         }))
     }
 
-    /// Makes the job's workspace match its tree, and creates an empty directory with this name for its
-    /// temporary files. Returns `None` if blobs have disappeared from the store, or are damaged.
+    /// Makes the job's workspace match its tree, and creates an empty directory with this name for
+    /// its temporary files. Returns `None` if blobs have disappeared from the store, or are
+    /// damaged.
     pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<Place>, StoreError> {
         let (job, store, paths) = self.job(id)?;
         let tmp = work(paths)?.join("tmp").join(name);
-        create_private_dirs(&tmp).map_err(not_created(&tmp))?;
-        // An earlier layout that found damaged blobs has left its directory.
+        create_private_dirs(&tmp).map_err(create_error(&tmp))?;
+        // Remove the directory left by an earlier attempt that found damaged blobs.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
             remove(&earlier);
         }
-        let (Some(workspace), Some(laying)) = (&mut job.workspace, job.laying.take()) else {
+        let (Some(workspace), Some(update)) = (&mut job.workspace, job.update.take()) else {
             return Err(StoreError::NoJob);
         };
         if let Some(user) = paths.user {
@@ -624,8 +637,8 @@ impl InputStore {
                 source,
             })?;
         }
-        job.laid = Some(laying.tree().clone());
-        match workspace.finish(laying, store) {
+        job.laid = Some(update.tree().clone());
+        match workspace.finish(update, store) {
             Ok(updated) => {
                 log::debug!(target: "work", "the workspace of {}: {updated:?}", job.client);
                 Ok(Some(Place {
@@ -641,7 +654,8 @@ impl InputStore {
         }
     }
 
-    /// Saves the state of a job's workspace, which its first test need not wait for.
+    /// Saves the state of a job's workspace. This is a separate step so that the first test need
+    /// not wait for it.
     pub fn save_workspace(&mut self, id: LinkId) {
         if let Some(job) = self.jobs.get_mut(&id)
             && let Some(workspace) = &mut job.workspace
@@ -651,14 +665,15 @@ impl InputStore {
         }
     }
 
-    /// Removes what is too old or too much. What jobs use stays.
+    /// Removes inputs that exceed the age or size limits, except those that jobs are using.
     fn sweep(&mut self) {
         self.paths
             .retention
             .clean(&self.paths.work, self.store.as_mut());
     }
 
-    /// Sweeps even if no job has opened the store. It is closed again then, since its ledger takes memory.
+    /// Removes expired and excess inputs even if no job has opened the store. In that case the
+    /// store is closed again afterwards, since its index uses memory.
     pub fn sweep_all(&mut self) {
         let opens = self.store.is_none() && self.paths.blobs.exists();
         if opens && let Err(error) = self.store() {
@@ -670,7 +685,7 @@ impl InputStore {
         }
     }
 
-    /// Ends the job on this link. None of its processes may still be running.
+    /// Cleans up the job on this link. All of its processes must have exited.
     pub fn clean_up(&mut self, id: LinkId) {
         self.end_job(id);
         self.sweep();
@@ -693,9 +708,9 @@ impl InputStore {
             remove(tmp);
         }
         if let Some(mut workspace) = job.workspace
-            // Beginning again removes what tests have added or changed.
-            && let Some(laying) = job.laying.map(Ok).or_else(|| Some(workspace.begin(job.laid?)))
-            && let Err(error) = laying.and_then(|laying| workspace.leave(laying))
+            // Starting the layout again removes whatever the tests added or changed.
+            && let Some(update) = job.update.map(Ok).or_else(|| Some(workspace.begin(job.laid?)))
+            && let Err(error) = update.and_then(|update| workspace.leave(update))
         {
             log::warn!(target: "work", "cannot clean up the workspace of {}: {error}", job.client);
         }
@@ -709,9 +724,10 @@ impl InputStore {
     }
 }
 
-/// Returns the directory of workspaces by the path that tests see, since that path is what is replaced in their output.
+/// Returns the real path of the workspaces' directory. Tests see that path, so it is the one to
+/// replace in their output.
 fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
-    create_private_dirs(&paths.work).map_err(not_created(&paths.work))?;
+    create_private_dirs(&paths.work).map_err(create_error(&paths.work))?;
     let found = paths.work.real_path();
     found.map_err(|source| StoreError::Io {
         doing: "find",
@@ -720,7 +736,7 @@ fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
     })
 }
 
-/// Returns the files still to come, with the sizes that the tree states.
+/// Maps the outstanding files to their sizes in the tree.
 fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Option<u64>> {
     files
         .iter()
@@ -737,7 +753,7 @@ fn check_wanted(
         let digest = part.digest;
         let total = part.total;
         let expected = match wanted.get(&digest) {
-            None => return Err(StoreError::Unasked(digest)),
+            None => return Err(StoreError::Unrequested(digest)),
             Some(Some(size)) if *size != total => size.to_string(),
             Some(None) if total > MAX_DIRECTORY_SIZE as u64 => "a directory".to_owned(),
             Some(_) => continue,
@@ -751,15 +767,16 @@ fn check_wanted(
     Ok(())
 }
 
-/// Returns why a blob was not stored. `is_shared`: other jobs use the store, and will make room when they end.
-fn not_kept(error: BlobError, is_shared: bool) -> StoreError {
+/// Converts a blob store error. `is_shared` means that other jobs are using the store, and will
+/// free space when they finish.
+fn store_error(error: BlobError, is_shared: bool) -> StoreError {
     match error {
         BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => StoreError::Crowded,
         error => error.into(),
     }
 }
 
-fn not_created(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+fn create_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
     move |source| StoreError::Io {
         doing: "create the directory",
         path: path.to_owned(),
@@ -767,8 +784,8 @@ fn not_created(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
     }
 }
 
-/// Gives the temporary directory to the user of the tests, and lets that user pass through the directories above it and
-/// above the root: without a mount namespace, there is no other way in.
+/// Makes `user` the owner of the temporary directory, and lets that user traverse the parents of
+/// `tmp` and `root`. Without a mount namespace, tests have no other way to reach them.
 fn open_to_tests(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
     chown(tmp, Some(user), Some(user))?;
     tmp.ancestors()

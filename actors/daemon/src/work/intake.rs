@@ -1,7 +1,8 @@
 //! The queue of a client's packs between its link and the input store.
 //!
-//! Packs wait here, because the store's pace varies: a pack of 500 small files takes far longer to lay out than to
-//! receive, and the network would stand idle meanwhile. The next packs are unpacked while one is written.
+//! Packs are buffered because the store's throughput varies: a pack of 500 small files takes far
+//! longer to lay out than to receive, and the network would otherwise sit idle. Later packs are
+//! unpacked while an earlier one is written.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -12,13 +13,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::input_store::{StoreError, StoreThread, StoredPack};
 
-/// The compressed bytes that may wait, for each client.
-const ROOM: usize = 6 << 20;
-/// The bytes that a pack counts as at least, which limits the number of tiny ones.
+/// The queue's capacity for each client, in compressed bytes.
+const CAPACITY_BYTES: usize = 6 << 20;
+/// The minimum size charged for a pack, which limits the number of tiny packs in the queue.
 const MIN_BYTES: usize = 64 << 10;
 
-/// The number of packs that are unpacked while an earlier one is written. Each takes up to 1 MiB. For large files,
-/// unpacking takes longer than writing, so it should be done while small ones are written.
+/// The number of packs that are unpacked while an earlier one is written. Each takes up to 1 MiB.
+/// For large files, unpacking takes longer than writing, so it should overlap with the writing of
+/// small files.
 const UNPACKED_AHEAD: usize = 12;
 
 /// The sending end of the queue. Clones share it.
@@ -28,16 +30,16 @@ pub struct Intake {
     packs: mpsc::UnboundedSender<(Pack, OwnedSemaphorePermit)>,
 }
 
-/// The packs that wait, in the order of their arrival.
+/// The receiving end of the queue, which yields packs in order of arrival.
 pub struct WaitingPacks(mpsc::UnboundedReceiver<(Pack, OwnedSemaphorePermit)>);
 
 impl Intake {
-    /// Creates an empty intake, and its other end.
+    /// Creates an empty queue, and returns both ends.
     pub fn new() -> (Self, WaitingPacks) {
         let (packs, waiting) = mpsc::unbounded_channel();
         (
             Self {
-                room: Arc::new(Semaphore::new(ROOM)),
+                room: Arc::new(Semaphore::new(CAPACITY_BYTES)),
                 packs,
             },
             WaitingPacks(waiting),
@@ -46,7 +48,7 @@ impl Intake {
 
     /// Adds a pack, once there is room for it. It is dropped if the other end is gone.
     pub async fn add(self, pack: Pack) {
-        let size = pack.data.len().clamp(MIN_BYTES, ROOM) as u32;
+        let size = pack.data.len().clamp(MIN_BYTES, CAPACITY_BYTES) as u32;
         if let Ok(permit) = self.room.acquire_many_owned(size).await {
             let _ = self.packs.send((pack, permit));
         }
@@ -54,24 +56,25 @@ impl Intake {
 }
 
 impl WaitingPacks {
-    /// Stores the packs for this job, and tells the result of each. Ends when the intake is gone.
+    /// Stores the packs for `job`, and passes each result to the callback. Returns when the sending
+    /// end is dropped.
     pub async fn store(
         mut self,
         job: LinkId,
         inputs: StoreThread,
-        tell: impl Fn(Result<StoredPack, StoreError>),
+        on_stored: impl Fn(Result<StoredPack, StoreError>),
     ) {
         let (unpacked, mut ready) = mpsc::channel(UNPACKED_AHEAD);
         // The parts of stored packs, whose memory is reused.
         let spare = &RefCell::new(Vec::new());
         let unpacking = async move {
             while let Some((pack, _room)) = self.0.recv().await {
-                // The receiver lives as long as this does.
+                // This cannot fail, because the receiver outlives this future.
                 let Ok(place) = unpacked.reserve().await else {
                     return;
                 };
                 let earlier = spare.borrow_mut().pop();
-                let unpack = move || pack.unpack_over(earlier).map(|parts| (pack, parts));
+                let unpack = move || pack.unpack_reusing(earlier).map(|parts| (pack, parts));
                 place.send(tokio::task::spawn_blocking(unpack));
             }
         };
@@ -86,7 +89,7 @@ impl WaitingPacks {
         };
         let storing = async {
             while let Some(put) = ready.recv().await {
-                tell(match put.await {
+                on_stored(match put.await {
                     Ok(Ok(put)) => store(put).await,
                     Ok(Err(error)) => Err(error.into()),
                     Err(_) => Err(StoreError::Stopped),

@@ -1,5 +1,5 @@
-//! The job of one client: the actor around its [`Session`], which lays out the workspace, starts the
-//! confined job process, and cleans up after both.
+//! The actor that drives one client's [`Session`]. It lays out the workspace, spawns the confined
+//! job process, and cleans up after both.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -25,9 +25,9 @@ use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Exit, Extent, Fingerprint, Outcome, TestName};
-use flotilla_net::link::{Close, LinkEvent, LinkNews, SendMessage};
+use flotilla_net::link::{Close, LinkEvent, LinkUpdate, SendMessage};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::process::RunId;
 use flotilla_os::unix_seconds;
@@ -37,18 +37,18 @@ use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSe
 use flotilla_store::workspace::Workspace;
 
 use super::fetch::{FetchRequest, Fetcher, Peers, StopFetch};
-use super::input_store::{Lack, Place, StoreError, StoreThread, StoredPack};
+use super::input_store::{MissingInputs, Place, StoreError, StoreThread, StoredPack};
 use super::intake::Intake;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
 use super::{LinkedClient, SessionEvent};
 
-/// Ends a session that has not received anything, and leaves its link alone.
+/// Stops a session that has not received anything, without closing its link.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct DismissSession;
 
-/// Asks what the job is doing.
+/// Requests the job's current activity.
 #[derive(Message)]
 #[rtype(result = "JobActivity")]
 pub struct GetJobActivity;
@@ -57,28 +57,29 @@ pub struct GetJobActivity;
 pub struct SessionDeps {
     /// The keys whose clients may be served.
     pub trusted: TrustedKeys,
-    /// The thread that keeps the inputs on disk.
+    /// The thread that stores the inputs on disk.
     pub inputs: StoreThread,
     /// The settings of the Work port.
     pub settings: WorkSettings,
-    /// How jobs are confined, or why they are refused.
+    /// How jobs are confined, or why they are rejected.
     pub confinement: Result<Confinement, ConfinementError>,
-    /// Number of tests that run at a time.
+    /// Number of tests that run concurrently.
     pub slots: NonZeroUsize,
     /// Where large blobs can be fetched. `None` in a worker.
     pub peers: Option<Peers>,
 }
 
-/// The actor that serves one client, from its turn to its end.
+/// The actor that serves one client, from the time it leaves the queue until its job is cleaned up.
 pub struct WorkSession {
     core: Session,
     client: LinkedClient,
     deps: Rc<SessionDeps>,
     handler: Recipient<SessionEvent>,
     packet: Option<Box<WorkPacket>>,
-    /// What has arrived and is not yet on its way to the disk.
+    /// Received data that has not been passed to the store yet.
     arriving: Option<Arriving>,
-    /// The queue of packs for the store, and the task that empties it; from the first pack on.
+    /// The queue of packs for the store, and the task that drains it. Created when the first pack
+    /// arrives.
     intake: Option<(Intake, SpawnHandle)>,
     job: Option<JobProcess>,
     failures: Failures,
@@ -86,9 +87,9 @@ pub struct WorkSession {
     suite: String,
     /// The actors that fetch blobs from other peers.
     fetchers: Vec<Addr<Fetcher>>,
-    /// True once the cleanup has begun.
+    /// Whether the cleanup has begun.
     ending: bool,
-    /// True once the cleanup is complete.
+    /// Whether the cleanup is complete.
     ended: bool,
     since: Instant,
     timer: Timer,
@@ -129,7 +130,7 @@ impl WorkSession {
         }
     }
 
-    /// Logs which key requests what, before any of it is done.
+    /// Writes an audit log line with the client's key and request, before any work is done.
     fn audit(&self, packet: &WorkPacket) {
         let clock = unix_seconds();
         let made = i128::from(clock) - i128::from(packet.issued);
@@ -140,12 +141,12 @@ impl WorkSession {
         );
     }
 
-    fn survey(&mut self, context: &mut Context<Self>) {
+    fn scan_inputs(&mut self, context: &mut Context<Self>) {
         let Some(packet) = &mut self.packet else {
             return;
         };
         if let Err(reason) = &self.deps.confinement {
-            // Before the client sends its inputs in vain.
+            // Fail now, before the client wastes time sending its inputs.
             context.notify(Input::Broken(reason.to_string()));
             return;
         }
@@ -153,29 +154,29 @@ impl WorkSession {
         let WorkPacket {
             root, offers_all, ..
         } = **packet;
-        // Only the first survey has any.
+        // The bases are looked up only in the first round.
         let bases = std::mem::take(&mut packet.bases);
         let asked = self.deps.inputs.ask(move |store| {
-            let lack = store.survey(id, key, root, offers_all)?;
+            let lack = store.scan(id, key, root, offers_all)?;
             Ok((lack, store.find_bases(id, &bases)?))
         });
         context.spawn(wrap_future::<_, Self>(asked).map(|answer, this, context| {
             let input = match answer {
-                Ok((Lack::Blobs(missing), bases)) => {
+                Ok((MissingInputs::Blobs(missing), bases)) => {
                     if !bases.is_empty() {
                         this.perform(Effect::Send(WorkMessage::Bases(bases)), context);
                     }
-                    Input::Surveyed(missing)
+                    Input::Scanned(missing)
                 }
-                Ok((Lack::All, _)) => Input::LacksAll,
-                Err(error) => broken(&error),
+                Ok((MissingInputs::All, _)) => Input::AllMissing,
+                Err(error) => input_for_error(&error),
             };
             this.input(input, context);
         }));
     }
 
-    /// Passes on what has just arrived, if anything. The returned future completes when a pack has room in the intake, or
-    /// a piece of a difference is stored.
+    /// Passes any received data on to the store. The returned future completes once the pack is
+    /// enqueued, or the piece of a difference is stored.
     fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
         let id = self.client.id;
         match self.arriving.take() {
@@ -184,8 +185,8 @@ impl WorkSession {
                 let (intake, _) = self.intake.get_or_insert_with(|| {
                     let (intake, waiting) = Intake::new();
                     let session = context.address();
-                    let tell = move |stored| tell_stored(&session, stored);
-                    let storing = waiting.store(id, self.deps.inputs.clone(), tell);
+                    let on_stored = move |stored| report_stored(&session, stored);
+                    let storing = waiting.store(id, self.deps.inputs.clone(), on_stored);
                     (intake, context.spawn(wrap_future(storing)))
                 });
                 Box::pin(wrap_future(intake.clone().add(pack)))
@@ -196,14 +197,17 @@ impl WorkSession {
                     .deps
                     .inputs
                     .ask(move |store| store.put_difference(id, &piece));
-                Box::pin(wrap_future(async move { tell_stored(&session, put.await) }))
+                Box::pin(wrap_future(
+                    async move { report_stored(&session, put.await) },
+                ))
             }
         }
     }
 
     fn lay_out(&mut self, context: &mut Context<Self>) {
         let run = RunId::random();
-        // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
+        // Keep the name short: Node's tests create sockets in this directory, and socket paths are
+        // limited to 107 bytes.
         let tmp = format!("{:.12}", run.to_string());
         let id = self.client.id;
         let asked = self.deps.inputs.ask(move |store| store.lay_out(id, &tmp));
@@ -214,7 +218,7 @@ impl WorkSession {
             wrap_future::<_, Self>(asked).map(|answer, this, context| match answer {
                 Ok(Some(place)) => this.start(run, &place, context),
                 Ok(None) => this.input(Input::Lacking, context),
-                Err(error) => this.input(broken(&error), context),
+                Err(error) => this.input(input_for_error(&error), context),
             }),
         );
     }
@@ -243,7 +247,7 @@ impl WorkSession {
         });
         let session = context.address();
         let reclaimed = move |lease, case| {
-            session.do_send(Input::SelectionSnapshot {
+            session.do_send(Input::Reclaimed {
                 lease,
                 case: Box::new(case),
             });
@@ -261,7 +265,7 @@ impl WorkSession {
         }
     }
 
-    /// Ends what is running. When nothing is left, another client can have its place.
+    /// Stops the job and cleans up after it. Another client can then be served in its place.
     fn end(&mut self, context: &mut Context<Self>) {
         for fetcher in self.fetchers.drain(..) {
             fetcher.do_send(StopFetch);
@@ -274,7 +278,7 @@ impl WorkSession {
             context.cancel_future(storing);
         }
         if let Some(root) = self.failures.suspect() {
-            // The workspace is verified before it is used again.
+            // Mark the workspace, so that it is verified before it is reused.
             self.deps.inputs.order(move |_| {
                 if let Err(error) = Workspace::suspect(&root) {
                     log::warn!(target: "work", "{error}");
@@ -286,8 +290,8 @@ impl WorkSession {
         let link = self.client.id;
         let handler = self.handler.clone();
         handler.do_send(SessionEvent::Ending(link));
-        // The slots are free as soon as the processes are gone. The place of the client is free only
-        // after the workspace is clean, when this actor is dropped.
+        // The slots are released as soon as the processes have exited. The client's place is
+        // released only once the workspace is clean and this actor is dropped.
         let cleaned = async move {
             if let Some(job) = job {
                 job.end().await;
@@ -308,7 +312,8 @@ impl WorkSession {
     }
 }
 
-/// Whether a test ended by a signal with which jobs are ended, or as a shell does whose command got one.
+/// Whether a test was killed by SIGKILL or SIGTERM, or exited with the code that a shell reports
+/// for these signals.
 fn was_killed(result: &LeaseResult) -> bool {
     let LeaseResult::Judged(judged) = result else {
         return false;
@@ -317,22 +322,22 @@ fn was_killed(result: &LeaseResult) -> bool {
     !output.timed_out && matches!(output.exit, Exit::Signal(9 | 15) | Exit::Code(137 | 143))
 }
 
-fn tell_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreError>) {
+fn report_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreError>) {
     match stored {
         Ok(StoredPack { left, large }) => {
             if !large.is_empty() {
-                session.do_send(Input::AlsoLacks(large));
+                session.do_send(Input::AlsoMissing(large));
             }
             session.do_send(Input::Stored { left });
         }
-        Err(error) => session.do_send(broken(&error)),
+        Err(error) => session.do_send(input_for_error(&error)),
     }
 }
 
-fn broken(error: &StoreError) -> Input {
+fn input_for_error(error: &StoreError) -> Input {
     match error {
         StoreError::Crowded => Input::Stop(error.to_string().into()),
-        _ if error.is_about_disk() => Input::Refuse(Farewell::StoreUnusable(error.to_string())),
+        _ if error.is_about_disk() => Input::Refuse(CloseReason::StoreUnusable(error.to_string())),
         _ => Input::Broken(error.to_string()),
     }
 }
@@ -369,13 +374,13 @@ impl CoreActor for WorkSession {
 
     fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
         match effect {
-            // The credit limits how much may wait to be sent; a link that exceeds its own limit ends.
+            // The credit bounds the send queue. A link that exceeds its own limit is closed.
             Effect::Send(message) => self.client.link.do_send(SendMessage(message)),
             Effect::Admitted(packet) => {
                 self.audit(&packet);
                 self.packet = Some(packet);
             }
-            Effect::Survey => self.survey(context),
+            Effect::Scan => self.scan_inputs(context),
             Effect::Store(pack) => self.arriving = Some(Arriving::Pack(pack)),
             Effect::Patch(piece) => self.arriving = Some(Arriving::Difference(piece)),
             Effect::Fetch {
@@ -390,7 +395,9 @@ impl CoreActor for WorkSession {
                     ..
                 } = &*self.deps
                 else {
-                    context.notify(Input::Refuse("a worker knows no other peers".into()));
+                    context.notify(Input::Refuse(
+                        "a worker cannot fetch blobs from other peers".into(),
+                    ));
                     return;
                 };
                 let request = FetchRequest {
@@ -399,7 +406,7 @@ impl CoreActor for WorkSession {
                     blobs: blobs.into_iter().collect(),
                     holder,
                     ticket,
-                    patience: settings.patience.piece,
+                    piece_timeout: settings.timeouts.piece,
                 };
                 let ended = context.address().recipient();
                 self.fetchers
@@ -412,7 +419,7 @@ impl CoreActor for WorkSession {
             Effect::Run(lease) => {
                 if let Some(job) = &self.job {
                     // The session's credit limits the number of leases.
-                    let urgent = lease.case.is_awaited();
+                    let urgent = lease.case.may_block_others();
                     job.run(*lease, urgent);
                 }
             }
@@ -453,25 +460,33 @@ impl Drop for WorkSession {
     fn drop(&mut self) {
         self.handler.do_send(SessionEvent::Ended {
             link: self.client.id,
-            in_order: self.ended,
+            is_clean: self.ended,
             tests: self.core.tally(),
         });
     }
 }
 
-impl Handler<LinkNews<WorkMessage>> for WorkSession {
+impl Handler<LinkUpdate<WorkMessage>> for WorkSession {
     type Result = ResponseActFuture<Self, ()>;
 
-    /// The returned future completes when the message is handled; for a pack, when it waits to be stored. The
-    /// link reads nothing more from the client before that.
-    fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
-        match news.what {
-            // The link checked the key when it passed the message on, but trust may have been withdrawn since.
+    /// The returned future completes once the message is handled or, for a pack, enqueued. The link
+    /// reads nothing more from the client until then.
+    fn handle(
+        &mut self,
+        update: LinkUpdate<WorkMessage>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        match update.what {
+            // The link checked the key when it passed the message on, but trust may have been
+            // withdrawn since.
             LinkEvent::Message(_) if !self.deps.trusted.contains(self.client.key) => {
-                self.input(Input::Refuse(Farewell::Distrusted(String::new())), context);
+                self.input(
+                    Input::Refuse(CloseReason::Distrusted(String::new())),
+                    context,
+                );
             }
             LinkEvent::Message(message) => {
-                self.input(Input::Said(message), context);
+                self.input(Input::ClientMessage(message), context);
                 return self.store(context);
             }
             LinkEvent::Ended(end) => self.input(Input::LinkEnded(end.to_string()), context),
@@ -561,48 +576,50 @@ impl Handler<ExecutorEvent> for WorkSession {
     }
 }
 
-/// The maximum number of tests of a job that the log names: mostly, one reason holds for all.
+/// The maximum number of failed tests to log per job, since they usually all fail for the same
+/// reason.
 const MAX_LOGGED: usize = 10;
 
-/// What has gone wrong in a job, as the events of its job process show.
+/// The failures in a job, collected from the events of its job process.
 #[derive(Debug, Default)]
 struct Failures {
     /// The root of the job's workspace, once it is laid out.
     root: Option<PathBuf>,
     /// Whether damage in the workspace could explain some result.
     any: bool,
-    /// The tests whose process is being started, or runs.
+    /// The tests whose process is starting or running.
     started: BTreeMap<LeaseId, TestName>,
     logged: usize,
 }
 
 impl Failures {
-    /// Takes note of an event in the job of this client, and logs a test that could not be run.
+    /// Records an event from this client's job, and logs any test that could not be run.
     fn note(&mut self, client: Fingerprint, event: &ExecutorEventKind) {
         match event {
             ExecutorEventKind::Started { lease, name, .. } => {
                 self.started.insert(*lease, name.clone());
             }
             ExecutorEventKind::Finished { lease, ending } => {
-                self.any |= may_be_wrong(ending);
+                self.any |= may_be_workspace_damage(ending);
                 let name = self.started.remove(lease);
                 match ending {
                     LeaseResult::Failed(failed) => {
                         self.log(client, Some(&failed.name), &failed.reason);
                     }
                     LeaseResult::ExecutorError { reason } => {
-                        self.log(client, name.as_ref(), reason)
+                        self.log(client, name.as_ref(), reason);
                     }
                     _ => {}
                 }
             }
-            // A damaged engine already fails its probe.
+            // A damaged engine fails as early as its probe, before any test has a result.
             ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => self.any = true,
             _ => {}
         }
     }
 
-    /// There is no `name` if the failure came before the test's own process, as a setup command does.
+    /// Logs a test that could not be run. `name` is `None` if the failure happened before the
+    /// test's process started, for example in a setup command.
     fn log(&mut self, client: Fingerprint, name: Option<&TestName>, reason: &str) {
         if self.logged == MAX_LOGGED {
             return;
@@ -613,21 +630,22 @@ impl Failures {
             |name| untrusted_text(name.to_string(), SHORT),
         );
         let last = if self.logged == MAX_LOGGED {
-            "; further tests of this job are only counted"
+            "; additional failures in this job are counted but not logged"
         } else {
             ""
         };
         log::warn!(target: "work", "cannot run {name} for {client}: {}{last}", untrusted_text(reason, LONG));
     }
 
-    /// Returns the root of the workspace, if damage in it could explain what has happened.
+    /// Returns the root of the workspace, if damage to it could explain the failures.
     fn suspect(&self) -> Option<PathBuf> {
         if self.any { self.root.clone() } else { None }
     }
 }
 
-/// Whether a client may find this result wrong. The client's word is not awaited: one that runs no tests itself cannot tell.
-fn may_be_wrong(ending: &LeaseResult) -> bool {
+/// Whether a damaged workspace could have caused this result. This is decided without the client,
+/// since a client that runs no tests itself cannot tell.
+fn may_be_workspace_damage(ending: &LeaseResult) -> bool {
     match ending {
         LeaseResult::Withdrawn => false,
         LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip => true,
@@ -635,38 +653,40 @@ fn may_be_wrong(ending: &LeaseResult) -> bool {
     }
 }
 
-/// Why this machine cannot run the tests of others.
+/// Why this machine cannot run tests for other machines.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfinementError {
     /// The path of the home directory cannot be made absolute.
     #[error("cannot find the home directory: {0}")]
     Home(#[source] io::Error),
-    /// The trial of a job process has failed.
+    /// The smoke test of the job process failed.
     #[error("{source} (work.confine is \"{least}\")")]
     TooWeak {
-        /// How it has failed.
+        /// The underlying error.
         source: Box<dyn Error + Send + Sync>,
-        /// What the settings demand.
+        /// The minimum confinement that the settings require.
         least: Extent,
     },
 }
 
-/// Finds out how the jobs of a daemon with this home are confined, if their tests run as `user`.
+/// Detects the best confinement for the jobs of a daemon with this home directory, whose tests run
+/// as `user`.
 ///
 /// # Errors
-/// [`ConfinementError`] if they cannot be confined as the settings demand.
+/// Returns a [`ConfinementError`] if the confinement that the settings require is not available.
 pub async fn confinement(
     home: &Path,
     settings: &WorkSettings,
     user: Option<u32>,
 ) -> Result<BestConfinement, ConfinementError> {
     let home = std::path::absolute(home).map_err(ConfinementError::Home)?;
-    // The built-in shell is this program itself.
+    // The built-in shell is this program itself, so tests must be able to read its executable.
     let read: Vec<_> = settings.builtin.iter().take(1).cloned().collect();
     let least = Confinement {
         extent: settings.confine,
         network: settings.network,
-        // The trial runs no test. The home stands in for the workspaces, which tests must be able to reach.
+        // The smoke test runs no real test. The home directory stands in for the workspaces, which
+        // tests must be able to reach.
         read: read.iter().cloned().chain([home.clone().into()]).collect(),
         hide: std::env::home_dir()
             .into_iter()
@@ -743,7 +763,8 @@ pub fn job_setup(
 /// Returns the LD_LIBRARY_PATH of a job's tests, if libraries were sent along.
 fn libraries(place: &Place, libraries: &[String]) -> Option<OsString> {
     let dirs: Vec<_> = libraries.iter().map(|dir| place.root.join(dir)).collect();
-    // This fails if the path of the home directory contains a colon. The probe then reports the missing libraries.
+    // This fails if the path of the home directory contains a colon. The probe then reports the
+    // missing libraries.
     if dirs.is_empty() {
         None
     } else {

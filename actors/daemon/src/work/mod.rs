@@ -1,27 +1,28 @@
 //! The Work port: runs tests for runners of trusted peers, which share its slots.
 //!
 //! ```text
-//!  Link ──LinkNews──▶ WorkHandler ◀──▶ ClientQueue, Sharing (cores)
+//!  Link ─LinkUpdate─▶ WorkHandler ◀──▶ ClientQueue, Sharing (cores)
 //!   │                   │     ▲
 //!   │      session::Input     SessionEvent
 //!   │ in its turn       ▼     │
-//!   └────LinkNews────▶ WorkSession* ◀─▶ Session (a core)
+//!   └───LinkUpdate───▶ WorkSession* ◀─▶ Session (a core)
 //!                       │   │  ▲
-//!   survey, put,        │   │  └──ExecutorEvent── JobProcess ◀──pipes──▶ ProcessRunner*
+//!   scan, put,          │   │  └──ExecutorEvent── JobProcess ◀──pipes──▶ ProcessRunner*
 //!   lay_out             ▼   └─────────run─────────▲
 //!                   InputStore
 //! ```
 //!
-//! Each job has a workspace, a job process and a directory for temporary files to itself. The last two end with the job,
-//! whether the client sends Done, its link ends, its key is no longer trusted, or the daemon ends. Only then is its
-//! place free for another client.
+//! Each job has its own workspace, job process and temporary directory. The last two are removed
+//! when the job ends, whether because the client sends Done, its link closes, its key loses trust,
+//! or the daemon exits. Only then can another client take its place.
 //!
-//! The handler owns the link of a client until the first message in its turn. From then on, the session owns it.
+//! The handler owns a client's link until the client's turn has come and its first message arrives.
+//! After that, the session owns it.
 //!
-//! [`WorkHandler`] is the actor around two state machines: [`queue`] decides which client is served
-//! next, and [`sharing`] whose test starts next. Each served client has an actor of its own, around a
-//! [`session`], which checks the packet and every test case before anything is done. Large blobs may
-//! come from another peer instead of from the client.
+//! [`WorkHandler`] drives two state machines: [`queue`] decides which client is served next, and
+//! [`sharing`] decides whose test starts next. Each served client has a separate actor that drives
+//! a [`session`], which validates the packet and every test case before anything is run. Large
+//! blobs may be fetched from another peer instead of from the client.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -40,9 +41,9 @@ use flotilla_messages::port::activity::{JobActivity, RunProgress, TestTally};
 use flotilla_messages::port::local::{Exclusion, PortView};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::{
-    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
+    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkUpdate, Listening, SendMessage,
 };
 use flotilla_net::trust::{Decision, TrustedKeys};
 use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
@@ -50,10 +51,10 @@ use flotilla_sandbox::confine::Confinement;
 use flotilla_store::engine::Machine;
 use tokio::sync::oneshot;
 
+use self::activity::ActivityTracker;
 use self::fetch::MAX_SERVED;
 use self::input_store::{InputStore, StoreThread};
 use self::job::{DismissSession, GetJobActivity, SessionDeps, WorkSession};
-use self::logbook::Logbook;
 use self::queue::{ClientQueue, Effect, Input, out_of_turn};
 use self::session::Session;
 use self::sharing::{Demand, Sharing};
@@ -61,13 +62,13 @@ use crate::lifecycle::{DaemonEvent, Stop};
 use crate::port::{GetPortView, port_view};
 use crate::status::OwnActivity;
 
+mod activity;
 mod admission;
+mod credit;
 mod fetch;
 mod input_store;
 mod intake;
 mod job;
-mod logbook;
-mod pace;
 pub mod queue;
 pub mod session;
 mod settings;
@@ -77,11 +78,11 @@ pub use admission::AdmissionPolicy;
 pub(crate) use fetch::Peers;
 pub use input_store::StorePaths;
 pub use job::{ConfinementError, confinement};
-pub use settings::{OUTGOING, Patience, WorkSettings};
+pub use settings::{ClientTimeouts, OUTGOING, WorkSettings};
 
 /// The interval at which load and activity are read for other daemons.
 const READING_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which old inputs are removed: they also age, and disks fill up, while no client comes.
+/// How often old inputs are removed. Inputs age and disks fill up even while no client connects.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// The maximum time that a shutdown waits for a job's cleanup.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -90,21 +91,21 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct WorkDependencies {
     /// The fingerprint of this machine's key.
     pub own: Fingerprint,
-    /// The keys that may have links.
+    /// The keys that may connect.
     pub trusted: TrustedKeys,
-    /// Number of tests that run at a time.
+    /// Number of tests that run concurrently.
     pub slots: u16,
     /// Where inputs are stored, and the limits of the store.
     pub store_paths: StorePaths,
     /// The settings of the Work port.
     pub settings: WorkSettings,
-    /// How jobs are confined, or why they are refused.
+    /// How jobs are confined, or why they are rejected.
     pub confinement: Result<Confinement, ConfinementError>,
     /// The rest of the daemon; `None` in a worker.
     pub daemon: Option<DaemonParts>,
 }
 
-/// What the Work port of a daemon has, and that of a worker lacks.
+/// The dependencies that the Work port has only in a daemon, not in a worker.
 pub(crate) struct DaemonParts {
     /// The listener; `None` once the actor is stopping.
     pub listening: Option<Listening>,
@@ -112,22 +113,23 @@ pub(crate) struct DaemonParts {
     pub peers: Peers,
     /// Receives the load that clients put on this machine.
     pub load: Recipient<ClientLoad>,
-    /// Receives what this machine is doing.
+    /// Receives this machine's activity.
     pub activity: Recipient<OwnActivity>,
 }
 
-/// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
+/// The actor that serves runners of trusted peers. Drives `ClientQueue` and `Sharing`.
 pub struct WorkHandler {
     own: Fingerprint,
     machine: Arc<Machine>,
     deps: Rc<SessionDeps>,
-    /// Each peer that fetches blobs from here holds a clone, so the reference count counts them.
+    /// Each outgoing blob transfer holds a clone, so the reference count tracks how many are in
+    /// flight.
     served: Rc<()>,
     sharing: Sharing,
     queue: ClientQueue,
     waiting: BTreeMap<LinkId, LinkedClient>,
     serving: BTreeMap<LinkId, Served>,
-    logbook: Logbook,
+    tracker: ActivityTracker,
     daemon: Option<DaemonParts>,
     /// Notifies the shutdown that the last session has ended.
     stopping: Option<oneshot::Sender<()>>,
@@ -139,8 +141,9 @@ pub struct WorkHandler {
 struct Served {
     client: LinkedClient,
     session: Addr<WorkSession>,
-    /// True until its first message, which shows whether it only fetches blobs. If not, the session gets the link.
-    is_silent: bool,
+    /// Whether the first message has yet to arrive. That message shows whether the peer only wants
+    /// to fetch blobs; otherwise the link is handed to the session.
+    awaits_first_message: bool,
 }
 
 /// A client and its link.
@@ -152,26 +155,26 @@ struct LinkedClient {
     link: Addr<Link<WorkMessage>>,
 }
 
-/// The refusal of a fetch. It is the same whether or not the blobs are here.
+/// The reason for rejecting a fetch. It does not reveal whether the blobs are here.
 const NO_TICKET: &str = "blobs are served only with a ticket for a current job";
 
 /// A message from a session to its handler.
 #[derive(Message)]
 #[rtype(result = "()")]
 enum SessionEvent {
-    /// What the job of the client with this link needs.
+    /// A scheduling update from the job on this link.
     Demand(LinkId, Demand),
-    /// The conversation on this link is over, and the job's processes are being killed.
+    /// The session on this link is over, and the job's processes are being killed.
     Ending(LinkId),
-    /// The job's processes are gone. The workspace is still being cleaned.
+    /// The job's processes have exited. The workspace is still being cleaned.
     Vacated(LinkId),
-    /// The session has ended. Nothing follows.
+    /// The session has ended. This is its last event.
     Ended {
         /// The link of the session's client.
         link: LinkId,
-        /// True if nothing is left of the job.
-        in_order: bool,
-        /// The final numbers of its tests.
+        /// Whether the job was cleaned up completely.
+        is_clean: bool,
+        /// The job's final test counts.
         tests: TestTally,
     },
 }
@@ -184,11 +187,11 @@ pub struct ClientLoad {
     pub running: u16,
     /// Number of clients that are served or waiting.
     pub clients: u16,
-    /// Whether no more tests of clients start.
+    /// Whether the machine is draining, and so starts no more tests for clients.
     pub draining: bool,
 }
 
-/// Asks for the load that clients put on this machine at this moment.
+/// Requests the current load from clients.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "ClientLoad")]
 pub struct GetClientLoad;
@@ -196,36 +199,39 @@ pub struct GetClientLoad;
 /// The progress of the local runner with this link; `None` if the link has ended.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
-pub struct OwnRun(pub LinkId, pub Option<RunProgress>);
+pub struct LocalRunProgress(pub LinkId, pub Option<RunProgress>);
 
-/// This machine's own user has claimed this many slots.
+/// The number of slots that local runners have claimed.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct Claimed(pub u16);
 
-/// All tests of the local runner with this link that have a permit or wait for one. Returns those that have one.
+/// Declares all tests of the local runner on this link that hold a permit or are waiting for one,
+/// replacing the previous list. The reply lists the tests that hold a permit.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "Vec<u64>")]
 pub struct ClaimPermits(pub LinkId, pub Vec<(u64, Exclusion)>);
 
-/// Removes inputs that are too old or too much.
+/// Removes inputs that exceed the age or size limits.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct SweepInputs;
 
-/// Begins or ends draining. Returns false if draining cannot end, because a shutdown waits for it.
+/// Starts or stops draining. Returns false if draining cannot be stopped because a shutdown is
+/// waiting for it.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct Drain(pub bool);
 
-/// Drains, then asks the daemon to end. Returns the longest wait; `None` if there is no job to wait for.
+/// Drains, then shuts the daemon down. Returns the drain timeout, or `None` if there is no job to
+/// wait for.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Option<Duration>")]
-pub struct DrainAndEnd;
+pub struct DrainAndShutDown;
 
 impl WorkHandler {
-    /// Creates the actor.  Must be called in an actix `System`. Reads some of this
-    /// machine's libraries, which takes a few milliseconds.
+    /// Creates the actor. Must be called in an actix `System`. Inspects some of this machine's
+    /// libraries, which takes a few milliseconds.
     pub(crate) fn new(dependencies: WorkDependencies, watch: DeathWatch<DaemonEvent>) -> Self {
         let WorkDependencies {
             own,
@@ -256,7 +262,7 @@ impl WorkHandler {
             served: Rc::new(()),
             waiting: BTreeMap::new(),
             serving: BTreeMap::new(),
-            logbook: Logbook::default(),
+            tracker: ActivityTracker::default(),
             daemon,
             stopping: None,
             effects: Vec::new(),
@@ -275,8 +281,8 @@ impl WorkHandler {
             exporter: client.exporter,
             machine: Arc::clone(&self.machine),
         };
-        let patience = self.deps.settings.patience;
-        let core = Session::new(reactor_now(), policy, patience, self.sharing.share().slots);
+        let timeouts = self.deps.settings.timeouts;
+        let core = Session::new(reactor_now(), policy, timeouts, self.sharing.share().slots);
         client
             .link
             .do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
@@ -292,18 +298,18 @@ impl WorkHandler {
             Served {
                 client,
                 session,
-                is_silent: true,
+                awaits_first_message: true,
             },
         );
     }
 
-    fn tell_session(&self, link: LinkId, input: session::Input) {
+    fn send_to_session(&self, link: LinkId, input: session::Input) {
         if let Some(served) = self.serving.get(&link) {
             served.session.do_send(input);
         }
     }
 
-    fn tell_sessions(&self, input: impl Fn() -> session::Input) {
+    fn send_to_sessions(&self, input: impl Fn() -> session::Input) {
         for served in self.serving.values() {
             served.session.do_send(input());
         }
@@ -313,21 +319,21 @@ impl WorkHandler {
         let mut effects = Vec::new();
         self.sharing.handle(reactor_now(), input, &mut effects);
         for (link, allotment) in effects {
-            self.tell_session(link, session::Input::Allotted(allotment));
+            self.send_to_session(link, session::Input::Allotted(allotment));
         }
     }
 
-    /// Lets a shutdown go on if no session is left.
+    /// Lets a pending shutdown proceed if no session is left.
     fn end_shutdown_if_idle(&mut self) {
         if self.serving.is_empty()
             && let Some(stopping) = self.stopping.take()
         {
-            // The shutdown may no longer be waiting.
+            // Ignore send errors: the shutdown may have timed out.
             let _ = stopping.send(());
         }
     }
 
-    /// Asks all sessions what they are doing.
+    /// Queries all sessions for their activity.
     fn ask_sessions(&self) -> impl Future<Output = Vec<(LinkId, JobActivity)>> + use<> {
         let asked: Vec<_> = self
             .serving
@@ -343,11 +349,11 @@ impl WorkHandler {
         }
     }
 
-    /// Updates the load and the activity that other daemons get.
+    /// Updates the load and the activity that are reported to other daemons.
     fn take_reading(&mut self, context: &mut Context<Self>) {
         context.spawn(wrap_future::<_, Self>(self.ask_sessions()).map(
             |mut jobs, this, context| {
-                // A session may have ended since it answered.
+                // Drop the answers of sessions that have ended in the meantime.
                 jobs.retain(|(link, _)| this.serving.contains_key(link));
                 for (link, job) in jobs {
                     this.input(
@@ -357,9 +363,9 @@ impl WorkHandler {
                         },
                         context,
                     );
-                    this.logbook.job(link, job);
+                    this.tracker.job(link, job);
                 }
-                if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len())
+                if let Some(activity) = this.tracker.read(reactor_now(), this.waiting.len())
                     && let Some(daemon) = &this.daemon
                 {
                     daemon.activity.do_send(OwnActivity(activity));
@@ -370,10 +376,11 @@ impl WorkHandler {
 
     fn measure_store(&self, context: &mut Context<Self>) {
         let asked = wrap_future::<_, Self>(self.deps.inputs.ask(|store| Ok(store.size())));
-        context.spawn(asked.map(|size, this, _| this.logbook.store(size.ok())));
+        context.spawn(asked.map(|size, this, _| this.tracker.store(size.ok())));
     }
 
-    /// Serves blobs to a peer in the background. Refuses without a good ticket, or if too many peers are served already.
+    /// Serves blobs to a peer in the background. Rejects the request if the ticket is invalid or
+    /// too many peers are already being served.
     fn serve_blobs(&self, peer: LinkedClient, blobs: &[Digest], ticket: &Ticket) {
         let mut clients = self.serving.values().map(|served| &served.client);
         match clients.find(|client| ticket.admits(client.key, &client.exporter, peer.key)) {
@@ -400,22 +407,23 @@ impl WorkHandler {
         }
     }
 
-    /// Handles the first message of a link, which shows whether a client or a peer that fetches blobs
-    /// is at the other end. Returns false if the message is left for a session.
+    /// Handles the first message of a link, which shows whether a client or a peer that fetches
+    /// blobs is at the other end. Returns false if the message is left for a session.
     fn first_message(
         &mut self,
         link: LinkId,
         message: &WorkMessage,
         context: &mut Context<Self>,
     ) -> bool {
-        // A link that comes up gets a session at once if there is a place, so either may have one.
+        // A new link is given a session immediately if there is room, so either kind of peer may
+        // already have one.
         let (client, session) = if let Some(client) = self.waiting.remove(&link) {
             self.input(Input::Left(link), context);
             (client, None)
         } else if let Some(served) = self.serving.get_mut(&link)
-            && served.is_silent
+            && served.awaits_first_message
         {
-            served.is_silent = false;
+            served.awaits_first_message = false;
             (served.client.clone(), Some(served.session.clone()))
         } else {
             return false;
@@ -425,7 +433,7 @@ impl WorkHandler {
             session,
         ) {
             (Some((blobs, ticket)), session) => {
-                // A peer that fetches takes no place.
+                // A peer that only fetches blobs must not occupy a client's place.
                 if let Some(session) = session {
                     session.do_send(DismissSession);
                 }
@@ -445,9 +453,9 @@ fn running(job: &JobActivity) -> u16 {
     job.tests.running.try_into().unwrap_or(u16::MAX)
 }
 
-/// Tells the other end why it is refused, and closes its link.
+/// Sends a peer the reason for its rejection, and closes its link.
 fn refuse(link: &Addr<Link<WorkMessage>>, reason: &str) {
-    log::debug!("refusing a peer: {reason}");
+    log::debug!("rejecting a peer: {reason}");
     link.do_send(SendMessage(WorkMessage::Refused {
         reason: reason.into(),
     }));
@@ -470,19 +478,19 @@ impl CoreActor for WorkHandler {
 
     fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
         match effect {
-            Effect::TellAhead { link, ahead } => {
+            Effect::SendPosition { link, ahead } => {
                 if let Some(client) = self.waiting.get(&link) {
                     client
                         .link
                         .do_send(SendMessage(WorkMessage::Queue { ahead }));
                 }
             }
-            Effect::TellDraining(link) => {
+            Effect::SendDraining(link) => {
                 if let Some(client) = self.waiting.get(&link) {
                     client.link.do_send(SendMessage(WorkMessage::Draining));
                 }
             }
-            Effect::Drain(on) => self.tell_sessions(|| session::Input::Drain(on)),
+            Effect::Drain(on) => self.send_to_sessions(|| session::Input::Drain(on)),
             Effect::Begin(link) => self.begin(link, context),
 
             Effect::Close { link, reason } => {
@@ -490,15 +498,15 @@ impl CoreActor for WorkHandler {
                     client.link.do_send(Close { reason });
                 }
             }
-            Effect::Others(others) => self.tell_sessions(|| session::Input::Others(others)),
+            Effect::Others(others) => self.send_to_sessions(|| session::Input::Others(others)),
             Effect::RefuseSession(link) => {
-                self.tell_session(
+                self.send_to_session(
                     link,
-                    session::Input::Refuse(Farewell::Distrusted(String::new())),
+                    session::Input::Refuse(CloseReason::Distrusted(String::new())),
                 );
             }
             Effect::StopSession(reason) => {
-                self.tell_sessions(|| session::Input::Stop(reason.clone()));
+                self.send_to_sessions(|| session::Input::Stop(reason.clone()));
             }
             Effect::Drained => self.watch.send(DaemonEvent::Asked),
             Effect::Load(client_load) => {
@@ -523,21 +531,25 @@ impl Actor for WorkHandler {
     }
 }
 
-impl Handler<LinkNews<WorkMessage>> for WorkHandler {
+impl Handler<LinkUpdate<WorkMessage>> for WorkHandler {
     type Result = ResponseActFuture<Self, ()>;
 
-    fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
-        let link = news.link;
-        if let LinkEvent::Message(message) = &news.what
+    fn handle(
+        &mut self,
+        update: LinkUpdate<WorkMessage>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        let link = update.link;
+        if let LinkEvent::Message(message) = &update.what
             && self.first_message(link, message, context)
         {
             return Box::pin(ready(()));
         }
         if let Some(served) = self.serving.get(&link) {
-            // A session that has ended needs no news.
-            return Box::pin(wrap_future(served.session.send(news)).map(|_, _, _| ()));
+            // Ignore send errors: the session has already stopped.
+            return Box::pin(wrap_future(served.session.send(update)).map(|_, _, _| ()));
         }
-        match news.what {
+        match update.what {
             LinkEvent::Up(up) => {
                 let key = up.peer;
                 self.waiting.insert(
@@ -556,7 +568,8 @@ impl Handler<LinkNews<WorkMessage>> for WorkHandler {
                 self.waiting.remove(&link);
                 self.input(Input::Left(link), context);
             }
-            // A message here is from a link that was refused already, or whose blobs are being served.
+            // A message here is from a link that was already rejected, or whose blobs are being
+            // served.
             LinkEvent::Message(_) | LinkEvent::Suspected | LinkEvent::Recovered => {}
         }
         Box::pin(ready(()))
@@ -579,13 +592,13 @@ impl Handler<SessionEvent> for WorkHandler {
             SessionEvent::Vacated(link) => self.share(sharing::Input::JobEnded(link)),
             SessionEvent::Ended {
                 link,
-                in_order,
+                is_clean,
                 tests,
             } => {
-                self.logbook.job_ended(link, tests);
+                self.tracker.job_ended(link, tests);
                 self.measure_store(context);
                 self.serving.remove(&link);
-                if !in_order {
+                if !is_clean {
                     log::error!(target: "work", "a session did not shut down cleanly");
                     self.watch.give_up();
                 }
@@ -633,11 +646,15 @@ impl Handler<SweepInputs> for WorkHandler {
     }
 }
 
-impl Handler<OwnRun> for WorkHandler {
+impl Handler<LocalRunProgress> for WorkHandler {
     type Result = ();
 
-    fn handle(&mut self, OwnRun(link, progress): OwnRun, _: &mut Self::Context) {
-        self.logbook.run(link, progress);
+    fn handle(
+        &mut self,
+        LocalRunProgress(link, progress): LocalRunProgress,
+        _: &mut Self::Context,
+    ) {
+        self.tracker.run(link, progress);
     }
 }
 
@@ -669,16 +686,16 @@ impl Handler<Drain> for WorkHandler {
         if self.queue.is_leaving() {
             return on;
         }
-        log::info!(target: "work", "{}", if on { "draining" } else { "taking tests again" });
+        log::info!(target: "work", "{}", if on { "draining" } else { "accepting tests again" });
         self.input(Input::Drain(on), context);
         true
     }
 }
 
-impl Handler<DrainAndEnd> for WorkHandler {
+impl Handler<DrainAndShutDown> for WorkHandler {
     type Result = Option<Duration>;
 
-    fn handle(&mut self, _: DrainAndEnd, context: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, _: DrainAndShutDown, context: &mut Self::Context) -> Self::Result {
         self.input(Input::Leave, context);
         if self.serving.is_empty() {
             return None;
@@ -686,7 +703,7 @@ impl Handler<DrainAndEnd> for WorkHandler {
         let limit = self.deps.settings.drain;
         log::info!(target: "work", "draining for at most {} s", limit.as_secs());
         context.run_later(limit, |this, _| {
-            log::info!(target: "work", "the time for draining is over (work.drain)");
+            log::info!(target: "work", "draining timed out (work.drain)");
             this.watch.send(DaemonEvent::Asked);
         });
         Some(limit)

@@ -1,35 +1,36 @@
-//! Decides which client of the Work port is served next: a state machine without clock, link or actor.
+//! Decides which client of the Work port is served next, as a pure state machine (no clock, links
+//! or actors).
 //!
-//! A limited number of clients is served at a time. The others wait in order of arrival, except that a client whose
-//! inputs are probably here passes those that would have to send theirs. A peer that only fetches blobs leaves the
-//! queue and is served alongside.
+//! Only a limited number of clients are served concurrently. The others wait in order of arrival,
+//! except that a client whose inputs are probably cached overtakes those that would have to send
+//! theirs. A peer that only fetches blobs leaves the queue and is served separately.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU16;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::work::WorkMessage;
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::LinkId;
 
 use super::ClientLoad;
 
-/// How many later clients may pass one that waits.
-const MAX_PASSES: u8 = 4;
-/// How many keys are remembered as having their inputs here.
+/// How many times a waiting client may be overtaken.
+const MAX_OVERTAKES: u8 = 4;
+/// How many keys are remembered as having their inputs cached.
 const MAX_RECENT: usize = 32;
 
-/// An input of the queue.
+/// An input to [`ClientQueue`].
 #[derive(Debug)]
 pub enum Input {
     /// A client's link is up.
     Arrived {
         /// The client's link.
         link: LinkId,
-        /// The key that the client proved to hold.
+        /// The client's authenticated key.
         key: Fingerprint,
     },
-    /// A waiting client has left: its link has ended, it was refused, or it only fetches blobs.
+    /// A waiting client has left: its link closed, it was rejected, or it only fetches blobs.
     Left(LinkId),
     /// All inputs of a served client are here.
     Ready(LinkId),
@@ -46,51 +47,52 @@ pub enum Input {
     },
     /// This key is no longer trusted.
     Distrusted(Fingerprint),
-    /// Whether this machine drains. Meanwhile it is nobody's turn.
+    /// Starts or stops draining. No new client is served while draining.
     Drain(bool),
-    /// Drain for good, because the daemon is to end.
+    /// Drain permanently, because the daemon is shutting down.
     Leave,
-    /// Stop serving clients. The reason is shown to users at the other ends.
-    Stop(Farewell),
+    /// Stop serving clients. The reason is shown to their users.
+    Stop(CloseReason),
 }
 
 /// An action for the handler.
 #[derive(Debug, PartialEq)]
 pub enum Effect {
     /// Send a waiting client the number of clients ahead of it.
-    TellAhead {
+    SendPosition {
         /// The client's link.
         link: LinkId,
         /// Number of clients ahead of it; at least 1.
         ahead: u16,
     },
-    /// Tell a waiting client that this machine drains.
-    TellDraining(LinkId),
+    /// Notify a waiting client that this machine is draining.
+    SendDraining(LinkId),
     /// Notify the client whose turn it is, and start its session.
     Begin(LinkId),
 
-    /// Close the link of a client that waited, or that came after the stop. It has left the queue.
+    /// Close the link of a client that was waiting or that arrived after the stop. The client is no
+    /// longer in the queue.
     Close {
         /// The client's link.
         link: LinkId,
-        /// The reason, shown to users at the other end.
-        reason: Farewell,
+        /// The reason, shown to the client's user.
+        reason: CloseReason,
     },
-    /// Report to all sessions whether other clients wait.
+    /// Notify all sessions whether other clients are waiting.
     Others(bool),
-    /// Report to all sessions whether this machine drains.
+    /// Notify all sessions whether this machine is draining.
     Drain(bool),
     /// End this session: its client may no longer be served.
     RefuseSession(LinkId),
-    /// End all sessions: this daemon ends, for this reason.
-    StopSession(Farewell),
-    /// No session is left after [`Input::Leave`]: the daemon may end.
+    /// End all sessions, because the daemon is stopping for this reason.
+    StopSession(CloseReason),
+    /// No session is left after [`Input::Leave`], so the daemon may exit.
     Drained,
     /// The load that clients put on this machine has changed.
     Load(ClientLoad),
 }
 
-/// Returns the reason to refuse a client that sends this message while it waits.
+/// Returns the reason for rejecting a client that sends this message while it is still waiting.
 pub fn out_of_turn(message: &WorkMessage) -> &'static str {
     match message {
         WorkMessage::Done => "done",
@@ -101,13 +103,13 @@ pub fn out_of_turn(message: &WorkMessage) -> &'static str {
 /// The served clients and the waiting clients.
 #[derive(Debug, Default)]
 pub struct ClientQueue {
-    /// How many clients are served at a time.
+    /// How many clients are served concurrently.
     places: usize,
     serving: Vec<Serving>,
-    /// The keys whose inputs were here last, the latest first.
+    /// The keys whose inputs were received recently, most recent first.
     recent: VecDeque<Fingerprint>,
     waiting: VecDeque<Waiting>,
-    /// As last reported by [`Effect::Load`].
+    /// The load as last reported by [`Effect::Load`].
     client_load: ClientLoad,
     stopped: bool,
     draining: bool,
@@ -126,14 +128,15 @@ struct Serving {
 struct Waiting {
     link: LinkId,
     key: Fingerprint,
-    /// How many more clients may pass it.
-    passes: u8,
-    /// The place that it was told last; 0 if none.
-    told: u16,
+    /// How many more clients may overtake this one.
+    overtakes_left: u8,
+    /// The queue position last sent to the client; 0 if none.
+    last_position: u16,
 }
 
 impl ClientQueue {
-    /// Creates a queue that serves this many clients at a time. With one place, nobody passes.
+    /// Creates a queue that serves `places` clients concurrently. With a single place, no client
+    /// overtakes another.
     pub fn new(places: NonZeroU16) -> Self {
         Self {
             places: places.get().into(),
@@ -152,24 +155,25 @@ impl ClientQueue {
         self.client_load
     }
 
-    /// Whether the daemon ends as soon as it has drained. Draining can then not be turned off.
+    /// Whether the daemon exits once it has drained, in which case draining cannot be turned off.
     pub fn is_leaving(&self) -> bool {
         self.leaving
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which they must be performed.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which they
+    /// must be performed.
     pub fn handle(&mut self, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Arrived { link, .. } if self.stopped => {
                 effects.push(Effect::Close {
                     link,
-                    reason: Farewell::ShuttingDown,
+                    reason: CloseReason::ShuttingDown,
                 });
             }
             Input::Arrived { link, key } => {
                 self.arrived(link, key);
                 if self.draining {
-                    effects.push(Effect::TellDraining(link));
+                    effects.push(Effect::SendDraining(link));
                 }
                 self.next(effects);
             }
@@ -211,7 +215,7 @@ impl ClientQueue {
                     effects.extend(
                         self.waiting
                             .iter()
-                            .map(|client| Effect::TellDraining(client.link)),
+                            .map(|client| Effect::SendDraining(client.link)),
                     );
                 }
                 self.next(effects);
@@ -241,28 +245,28 @@ impl ClientQueue {
     }
 
     fn arrived(&mut self, link: LinkId, key: Fingerprint) {
-        // A client whose inputs are here can begin at once. It passes others, but each of them only a few
-        // times, so that nobody waits for ever.
+        // A client whose inputs are cached can start immediately, so it overtakes others. Each
+        // client can be overtaken only a few times, so that none starves.
         let is_preferred = self.places > 1 && self.recent.contains(&key);
         let mut place = self.waiting.len();
         for passed in self
             .waiting
             .iter_mut()
             .rev()
-            .take_while(|client| is_preferred && client.passes > 0)
+            .take_while(|client| is_preferred && client.overtakes_left > 0)
         {
-            passed.passes -= 1;
+            passed.overtakes_left -= 1;
             place -= 1;
         }
-        log::debug!("{key} arrives, with {place} waiting clients ahead of it");
-        let passes = if is_preferred { 0 } else { MAX_PASSES };
+        log::debug!("{key} queued behind {place} waiting clients");
+        let overtakes_left = if is_preferred { 0 } else { MAX_OVERTAKES };
         self.waiting.insert(
             place,
             Waiting {
                 link,
                 key,
-                passes,
-                told: 0,
+                overtakes_left,
+                last_position: 0,
             },
         );
     }
@@ -274,7 +278,7 @@ impl ClientQueue {
             self.leave(link, effects);
             effects.push(Effect::Close {
                 link,
-                reason: Farewell::Distrusted(String::new()),
+                reason: CloseReason::Distrusted(String::new()),
             });
         }
         let served = self.serving.iter().filter(|serving| serving.key == key);
@@ -285,16 +289,17 @@ impl ClientQueue {
     fn leave(&mut self, link: LinkId, effects: &mut Vec<Effect>) {
         if let Some(place) = self.waiting.iter().position(|client| client.link == link) {
             self.waiting.remove(place);
-            self.tell_places(effects);
+            self.send_positions(effects);
             self.changed(effects);
         }
     }
 
-    /// Begins to serve the next clients, as far as there are places.
+    /// Starts serving the next clients, while there are free places.
     fn next(&mut self, effects: &mut Vec<Effect>) {
         while self.serving.len() < self.places && !self.stopped && !self.draining {
-            // Waiting for a workspace that is almost free is faster than laying out another one.
-            let is_cleaned = |key| {
+            // Skip a client whose previous job is still being cleaned up: waiting for that
+            // workspace is faster than laying out another one.
+            let is_being_cleaned = |key| {
                 self.serving
                     .iter()
                     .any(|serving| serving.ending && serving.key == key)
@@ -302,7 +307,7 @@ impl ClientQueue {
             let place = self
                 .waiting
                 .iter()
-                .position(|client| !is_cleaned(client.key));
+                .position(|client| !is_being_cleaned(client.key));
             let Some(Waiting { link, key, .. }) =
                 place.and_then(|place| self.waiting.remove(place))
             else {
@@ -314,21 +319,21 @@ impl ClientQueue {
                 running: 0,
                 ending: false,
             });
-            log::debug!("it is the turn of {key}");
+            log::debug!("now serving {key}");
             effects.push(Effect::Begin(link));
         }
-        self.tell_places(effects);
+        self.send_positions(effects);
         self.changed(effects);
     }
 
-    /// Tells those who wait for a place how many jobs must end first, if that has changed.
-    fn tell_places(&mut self, effects: &mut Vec<Effect>) {
+    /// Sends each waiting client the number of jobs ahead of it, if that has changed.
+    fn send_positions(&mut self, effects: &mut Vec<Effect>) {
         if self.serving.len() < self.places {
             return;
         }
         for (client, ahead) in self.waiting.iter_mut().zip(1..=u16::MAX) {
-            if std::mem::replace(&mut client.told, ahead) != ahead {
-                effects.push(Effect::TellAhead {
+            if std::mem::replace(&mut client.last_position, ahead) != ahead {
+                effects.push(Effect::SendPosition {
                     link: client.link,
                     ahead,
                 });
@@ -336,7 +341,8 @@ impl ClientQueue {
         }
     }
 
-    /// Reports whether others wait, since served clients then get less patience, and the load, for other daemons.
+    /// Reports whether other clients are waiting, which enables the sessions' idle timeout, and
+    /// reports the load for other daemons.
     fn changed(&mut self, effects: &mut Vec<Effect>) {
         if !self.serving.is_empty() {
             effects.push(Effect::Others(!self.waiting.is_empty()));
@@ -404,7 +410,7 @@ mod tests {
             self.queue.handle(input, &mut effects);
             for effect in &effects {
                 match effect {
-                    Effect::TellAhead { link, ahead } => {
+                    Effect::SendPosition { link, ahead } => {
                         assert!(*ahead > 0, "zero means that it is its turn");
                         self.ahead.insert(*link, *ahead);
                     }
@@ -427,7 +433,7 @@ mod tests {
                         assert!(self.session.is_some());
                         self.session_ends = true;
                     }
-                    Effect::TellDraining(_) | Effect::Drain(_) | Effect::Drained => {}
+                    Effect::SendDraining(_) | Effect::Drain(_) | Effect::Drained => {}
                     Effect::Load(client_load) => self.load = *client_load,
                 }
             }
@@ -455,14 +461,14 @@ mod tests {
         assert_eq!(bench.arrive(0)[0], Effect::Begin(link(0)));
         assert_eq!(
             bench.arrive(1)[0],
-            Effect::TellAhead {
+            Effect::SendPosition {
                 link: link(1),
                 ahead: 1
             }
         );
         assert_eq!(
             bench.arrive(2)[0],
-            Effect::TellAhead {
+            Effect::SendPosition {
                 link: link(2),
                 ahead: 2
             }
@@ -518,10 +524,10 @@ mod tests {
         bench.arrive(1);
         assert_eq!(
             bench.take(Input::Drain(true))[..2],
-            [Effect::Drain(true), Effect::TellDraining(link(1))]
+            [Effect::Drain(true), Effect::SendDraining(link(1))]
         );
         bench.end_session();
-        assert_eq!(bench.arrive(2)[0], Effect::TellDraining(link(2)));
+        assert_eq!(bench.arrive(2)[0], Effect::SendDraining(link(2)));
         bench.take(Input::Left(link(1)));
         assert_eq!((bench.begun.len(), bench.load.draining), (1, true));
         bench.take(Input::Drain(false));

@@ -1,13 +1,13 @@
-//! The conversation with one client, from its turn to its end: a state machine without clock, thread or actor.
+//! The protocol with one served client, as a pure state machine (no clock, threads or actors).
 //!
 //! ```text
-//! Asked ──Packet──▶ Surveying ◀─────────▶ Receiving ──▶ Preparing ──▶ Working ──▶ Over
-//!                       │   all blobs of a round came       ▲
+//! Asked ──Packet──▶ Scanning ◀──────────▶ Receiving ──▶ Preparing ──▶ Working ──▶ Over
+//!                       │   a round's blobs arrived         ▲
 //!                       └───────── nothing is missing ──────┘
 //! ```
 //!
-//! A message that the client may not send in the current state is answered by a refusal that names it, and the session
-//! ends.
+//! A message that is invalid in the current state is rejected with an explanation, and ends the
+//! session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
@@ -20,89 +20,92 @@ use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
-    WorkMessage,
+    LeaseUpdate, MAX_UPDATE_BYTES, MAX_UPDATE_DELAY, MAX_UPDATES_PER_BATCH, MAX_WANTED,
+    RemoteEnding, RemoteLease, Share, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Fingerprint, Outcome, TestCase, TestName};
 
 use super::NO_TICKET;
 use super::admission::{AdmissionPolicy, admit, confined};
+use super::credit::CreditEstimator;
 use super::fetch::{Referral, Referrals};
-use super::pace::Pace;
-use super::settings::Patience;
+use super::settings::ClientTimeouts;
 use super::sharing::{Allotment, Demand};
 
-/// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
-/// again.
+/// The maximum number of rounds of scanning for missing blobs and receiving them. A tree has at
+/// most 64 levels, and damaged blobs are requested again.
 const MAX_ROUNDS: u32 = 200;
 
-/// An input of a session, and a message to its actor.
+/// An input to a session, and a message to its actor.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub enum Input {
     /// The client sent a message, and is still trusted.
-    Said(WorkMessage),
-    /// The blobs that the survey found missing; empty: all are present.
-    Surveyed(Vec<Digest>),
-    /// The survey has found an empty store.
-    LacksAll,
-    /// These large files must be requested: the tree has them after [`Self::LacksAll`], or a difference has failed.
-    AlsoLacks(Vec<Digest>),
+    ClientMessage(WorkMessage),
+    /// The blobs that the scan found missing; empty if all are present.
+    Scanned(Vec<Digest>),
+    /// The scan found an empty store.
+    AllMissing,
+    /// These large files must be requested too: they were found in the tree after
+    /// [`Self::AllMissing`], or a difference could not be applied.
+    AlsoMissing(Vec<Digest>),
     /// A pack, or a piece of a difference, is stored.
     Stored {
-        /// Number of wanted blobs still to come.
+        /// Number of requested blobs still outstanding.
         left: usize,
     },
     /// A fetch from another peer has ended.
     Fetched {
-        /// Number of wanted blobs still to come, including `missing`.
+        /// Number of requested blobs still outstanding, including `missing`.
         left: usize,
-        /// Blobs that the other peer was to send and did not.
+        /// Blobs that the other peer failed to send.
         missing: Vec<Digest>,
     },
     /// The workspace is laid out, the pool is running, and the probe has succeeded.
     Prepared,
-    /// The workspace cannot be laid out, because blobs have disappeared from the store or are damaged.
+    /// The workspace cannot be laid out, because blobs have disappeared from the store or are
+    /// damaged.
     Lacking,
-    /// Something necessary does not work. Reads well after "cannot work for you: ".
+    /// The job cannot run. The message is worded to follow "cannot run your tests: ".
     Broken(String),
     /// The job process died while it had tests, for this reason.
     JobDied(String),
     /// A test's process is about to start.
     Started {
-        /// The client's number of the lease.
+        /// The lease's number, as assigned by the client.
         lease: u64,
         /// The test's suite, name and variant.
         name: TestName,
     },
     /// The pool has finished a lease.
     Finished {
-        /// The client's number of the lease.
+        /// The lease's number, as assigned by the client.
         lease: u64,
         /// How the lease ended.
         ending: LeaseResult,
     },
-    /// The pool has given back a lease that it had not begun.
-    SelectionSnapshot {
-        /// The client's number of the lease.
+    /// The pool returned a lease that it had not started.
+    Reclaimed {
+        /// The lease's number, as assigned by the client.
         lease: u64,
         /// The test of the lease.
         case: Box<TestCase>,
     },
-    /// Whether this machine drains.
+    /// Whether this machine is draining.
     Drain(bool),
-    /// A decision about this job's part of the machine.
+    /// A scheduling decision for this job.
     Allotted(Allotment),
-    /// Whether other clients wait.
+    /// Whether other clients are waiting.
     Others(bool),
-    /// Time has passed, see [`Session::deadline`].
+    /// The timer fired; see [`Session::deadline`].
     Time,
     /// The client may no longer be served, for this reason.
-    Refuse(Farewell),
-    /// This daemon ends, or has no room at present, for this reason. The client may come back.
-    Stop(Farewell),
+    Refuse(CloseReason),
+    /// The daemon is stopping or temporarily out of room, for this reason. The client may
+    /// reconnect.
+    Stop(CloseReason),
     /// The link has ended, for this reason.
     LinkEnded(String),
 }
@@ -112,10 +115,10 @@ pub enum Input {
 pub enum Effect {
     /// Send a message to the client.
     Send(WorkMessage),
-    /// The packet is accepted: it describes the job. A survey of the inputs follows.
+    /// The packet, which describes the job, was accepted. A scan for missing inputs follows.
     Admitted(Box<WorkPacket>),
     /// Find out which inputs are missing.
-    Survey,
+    Scan,
     /// Store this pack, provided that all its blobs were requested.
     Store(Pack),
     /// Store this piece of a difference, provided that its blob was requested.
@@ -126,54 +129,54 @@ pub enum Effect {
         blobs: Vec<Digest>,
         /// The key of the peer that has the blobs.
         holder: Fingerprint,
-        /// The client's permission, to be shown there.
+        /// The ticket to present to the holder.
         ticket: Ticket,
     },
     /// Prepare everything for the first lease.
     Prepare,
-    /// Report to those who share the slots.
+    /// Send an update to the slot scheduler.
     Demand(Demand),
     /// Run this lease.
     Run(Box<RemoteLease>),
-    /// End these leases, unless they have already ended.
+    /// Cancel these leases, unless they have already finished.
     Withdraw(Vec<u64>),
-    /// Take back from the pool the leases that it has not begun.
+    /// Reclaim the leases that the pool has not started.
     Reclaim,
-    /// Close the link in order.
-    Close(Farewell),
-    /// The session has ended. The reason reads well after "ended: ". Nothing follows.
+    /// Close the link gracefully.
+    Close(CloseReason),
+    /// The session has ended, for the given reason. This is the last effect.
     Over(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
     Asked,
-    Surveying,
+    Scanning,
     Receiving,
     Preparing,
     Working,
     Over,
 }
 
-/// A lease that has not been answered.
+/// A lease whose result has not been sent to the client.
 #[derive(Debug)]
-struct LeasedOut {
+struct OutstandingLease {
     arrived: Instant,
     /// The time from the lease's arrival to the start of its process; `None` before the start.
     queued: Option<Duration>,
     keep_output: bool,
     /// Whether the client withdrew it while the pool had it.
     withdrawn: bool,
-    /// Whether it has less time than it asked for.
-    is_cut: bool,
+    /// Whether the test's timeout was reduced to this machine's limit.
+    is_capped: bool,
 }
 
 /// Counts of the leases of a client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WorkDone {
-    /// Tests that ran to their end.
+    /// Tests that ran to completion.
     pub ran: u64,
-    /// Of these, tests with an unexpected outcome.
+    /// The subset of `ran` that had an unexpected outcome.
     pub unexpected: u64,
     /// Leases that ended in any other way.
     pub others: u64,
@@ -183,50 +186,56 @@ pub struct WorkDone {
 #[derive(Debug)]
 pub struct Session {
     policy: AdmissionPolicy,
-    patience: Patience,
+    timeouts: ClientTimeouts,
     state: SessionState,
     rounds: u32,
     /// Number of packs that are being stored.
     storing: u32,
     referrals: Referrals,
-    /// Who uses this machine, as far as the client knows.
+    /// How this machine is shared, as last sent to the client.
     share: Share,
-    /// As in the work packet.
+    /// The run's number of tests and its limit on HEAVY tests, both from the work packet.
     tests: u64,
     max_heavy: u16,
     /// The credit that was sent last, and the highest that was ever sent.
     credit: u32,
     max_credit: u32,
-    /// All leases that have not been answered, by the client's numbers.
-    out: BTreeMap<u64, LeasedOut>,
-    /// Those of them that the pool does not have yet.
+    /// All leases whose results have not been sent, keyed by the client's lease numbers.
+    out: BTreeMap<u64, OutstandingLease>,
+    /// The subset of `out` that has not been passed to the pool yet.
     queue: VecDeque<RemoteLease>,
-    /// Number of those whose process is running.
+    /// Number of leases whose process is running.
     running: u16,
-    pace: Pace,
+    estimator: CreditEstimator,
     batch: Batch,
     others: bool,
     draining: bool,
-    /// The time by which the client must do something.
+    /// The deadline for the client's next action.
     until: Option<Instant>,
     done: WorkDone,
 }
 
-/// News that are collected for one message.
+/// Lease updates that are batched into one message.
 #[derive(Debug, Default)]
 struct Batch {
-    news: Vec<RemoteNews>,
+    updates: Vec<LeaseUpdate>,
     bytes: usize,
     finished: usize,
-    closes: Option<Instant>,
+    flush_at: Option<Instant>,
 }
 
 impl Session {
-    /// Creates the session of the client that is served next. `slots` is the number of slots for all clients.
-    pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, slots: u16) -> Self {
+    /// Creates the session of the client that is served next. `slots` is the number of slots for
+    /// all clients.
+    pub fn new(
+        now: Instant,
+        policy: AdmissionPolicy,
+        timeouts: ClientTimeouts,
+        slots: u16,
+    ) -> Self {
         Self {
             policy,
-            patience,
+            timeouts,
             state: SessionState::Asked,
             rounds: 0,
             storing: 0,
@@ -243,11 +252,11 @@ impl Session {
             out: BTreeMap::new(),
             queue: VecDeque::new(),
             running: 0,
-            pace: Pace::default(),
+            estimator: CreditEstimator::default(),
             batch: Batch::default(),
             others: false,
             draining: false,
-            until: Some(now + patience.packet),
+            until: Some(now + timeouts.packet),
             done: WorkDone::default(),
         }
     }
@@ -257,7 +266,7 @@ impl Session {
         self.done
     }
 
-    /// Returns the numbers of tests that wait, run and have run.
+    /// Returns the numbers of queued, running and finished tests.
     pub fn tally(&self) -> TestTally {
         let WorkDone {
             ran, unexpected, ..
@@ -271,10 +280,10 @@ impl Session {
         }
     }
 
-    /// Returns how far the job is.
+    /// Returns the job's current stage.
     pub fn stage(&self) -> JobStage {
         match self.state {
-            SessionState::Asked | SessionState::Surveying | SessionState::Receiving => {
+            SessionState::Asked | SessionState::Scanning | SessionState::Receiving => {
                 JobStage::Receiving
             }
             SessionState::Preparing => JobStage::Preparing,
@@ -283,14 +292,17 @@ impl Session {
         }
     }
 
-    /// True if the session has ended.
+    /// Whether the session has ended.
     pub fn is_over(&self) -> bool {
         self.state == SessionState::Over
     }
 
     /// Returns when [`Input::Time`] is due.
     pub fn deadline(&self) -> Option<Instant> {
-        [self.until, self.batch.closes].into_iter().flatten().min()
+        [self.until, self.batch.flush_at]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Handles one input and appends the resulting effects to `effects`.
@@ -299,16 +311,16 @@ impl Session {
             return;
         }
         match (input, self.state) {
-            (Input::Said(message), _) => self.message(now, message, effects),
-            (Input::Surveyed(missing), SessionState::Surveying) => {
-                self.surveyed(now, missing, effects);
+            (Input::ClientMessage(message), _) => self.message(now, message, effects),
+            (Input::Scanned(missing), SessionState::Scanning) => {
+                self.scanned(now, missing, effects);
             }
-            (Input::LacksAll, SessionState::Surveying) => {
+            (Input::AllMissing, SessionState::Scanning) => {
                 self.state = SessionState::Receiving;
-                self.until = Some(now + self.patience.pack);
+                self.until = Some(now + self.timeouts.pack);
                 effects.push(Effect::Send(WorkMessage::WantAll));
             }
-            (Input::AlsoLacks(large), SessionState::Receiving) => self.want(&large, effects),
+            (Input::AlsoMissing(large), SessionState::Receiving) => self.want(&large, effects),
             (Input::Stored { left }, state) => {
                 self.storing = self.storing.saturating_sub(1);
                 if state == SessionState::Receiving {
@@ -327,12 +339,12 @@ impl Session {
             (Input::Prepared, SessionState::Preparing) => {
                 self.state = SessionState::Working;
                 effects.push(Effect::Demand(Demand::Ready(self.tests)));
-                self.tell_credit(0, effects);
+                self.send_credit(0, effects);
             }
-            (Input::Lacking, SessionState::Preparing) => self.survey(effects),
+            (Input::Lacking, SessionState::Preparing) => self.scan(effects),
             (Input::Broken(reason), _) => {
                 let reason = format!("cannot run your tests: {reason}");
-                self.refuse(Farewell::Unfit(reason), effects);
+                self.refuse(CloseReason::Unfit(reason), effects);
             }
             (Input::JobDied(reason), _) => {
                 self.flush(effects);
@@ -352,9 +364,7 @@ impl Session {
             }
             (Input::Others(others), _) => self.others = others,
             (Input::Drain(on), _) => self.drain(on, effects),
-            (Input::SelectionSnapshot { lease, case }, _) => {
-                self.reclaimed(now, lease, *case, effects)
-            }
+            (Input::Reclaimed { lease, case }, _) => self.reclaimed(now, lease, *case, effects),
             (Input::Time, _) => self.time(now, effects),
             (Input::Started { lease, name }, SessionState::Working) => {
                 self.started(now, lease, name, effects);
@@ -362,7 +372,8 @@ impl Session {
             (Input::Finished { lease, ending }, SessionState::Working) => {
                 self.finished(now, lease, ending, effects);
             }
-            // A late answer, which is no longer needed.
+            // The input does not apply to the current state: it is a late result that is no longer
+            // needed.
             _ => {}
         }
         self.return_leases(now, effects);
@@ -381,9 +392,9 @@ impl Session {
                         self.tests = packet.tests;
                         self.max_heavy = packet.exec.max_heavy;
                         effects.push(Effect::Admitted(Box::new(packet)));
-                        self.survey(effects);
+                        self.scan(effects);
                     }
-                    Err(error) => self.refuse(Farewell::Unfit(error.to_string()), effects),
+                    Err(error) => self.refuse(CloseReason::Unfit(error.to_string()), effects),
                 }
             }
             (WorkMessage::Packet(_), _) => self.refuse("a second work packet".into(), effects),
@@ -423,7 +434,7 @@ impl Session {
             (WorkMessage::Elsewhere { .. }, _) => {
                 self.refuse("a source of blobs that were not requested".into(), effects);
             }
-            // A peer that fetches says so in its first message, which the handler answers.
+            // A fetch request is valid only as a link's first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_) | WorkMessage::Difference(_), _) => {
                 self.refuse("blobs that were not requested".into(), effects);
@@ -437,7 +448,7 @@ impl Session {
             (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
                 self.refuse("leases before this machine was ready".into(), effects);
             }
-            (WorkMessage::Done, _) => self.close(Farewell::RunOver, effects),
+            (WorkMessage::Done, _) => self.close(CloseReason::RunOver, effects),
             (
                 WorkMessage::Queue { .. }
                 | WorkMessage::Want(_)
@@ -457,31 +468,31 @@ impl Session {
     /// Reacts to blobs that were stored, or that another peer did not send.
     fn received(&mut self, now: Instant, left: usize, effects: &mut Vec<Effect>) {
         if left == 0 {
-            self.survey(effects);
+            self.scan(effects);
         } else if self.storing == 0 && !self.referrals.is_fetching() {
-            self.until = Some(now + self.patience.pack);
+            self.until = Some(now + self.timeouts.pack);
         }
     }
 
-    fn survey(&mut self, effects: &mut Vec<Effect>) {
+    fn scan(&mut self, effects: &mut Vec<Effect>) {
         self.rounds += 1;
         self.until = None;
         if self.rounds > MAX_ROUNDS {
             self.refuse("the inputs are still incomplete".into(), effects);
             return;
         }
-        self.state = SessionState::Surveying;
-        effects.push(Effect::Survey);
+        self.state = SessionState::Scanning;
+        effects.push(Effect::Scan);
     }
 
-    fn surveyed(&mut self, now: Instant, missing: Vec<Digest>, effects: &mut Vec<Effect>) {
+    fn scanned(&mut self, now: Instant, missing: Vec<Digest>, effects: &mut Vec<Effect>) {
         if missing.is_empty() {
             self.state = SessionState::Preparing;
             effects.push(Effect::Prepare);
             return;
         }
         self.state = SessionState::Receiving;
-        self.until = Some(now + self.patience.pack);
+        self.until = Some(now + self.timeouts.pack);
         self.want(&missing, effects);
     }
 
@@ -493,17 +504,18 @@ impl Session {
         effects.extend(wants);
     }
 
-    /// Returns the most slots that this client can have: it gets those that others do not use.
+    /// Returns the maximum number of slots for this client, which can use any that other clients
+    /// leave idle.
     fn slots(&self) -> u16 {
         self.share.slots
     }
 
     /// Sends the credit if it has changed. Small changes from `before` are ignored.
-    fn tell_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
+    fn send_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
         let credit = if self.draining {
             0
         } else {
-            self.pace.credit(self.slots(), before)
+            self.estimator.credit(self.slots(), before)
         };
         if credit != self.credit {
             log::debug!("{} may have {credit} leases", self.policy.client);
@@ -514,7 +526,8 @@ impl Session {
     }
 
     fn assign(&mut self, now: Instant, leases: Vec<RemoteLease>, effects: &mut Vec<Effect>) {
-        // The client may have assigned leases before it received a lower credit.
+        // Check against the highest credit so far, because the client may have assigned leases
+        // before it received a lower one.
         if self.out.len() + leases.len() > self.max_credit as usize {
             self.refuse(
                 format!("more than {} leases at a time", self.max_credit).into(),
@@ -522,26 +535,26 @@ impl Session {
             );
             return;
         }
-        // Leases that find a slot idle came too late, so the credit was too small. That does not hold for
-        // the first ones.
+        // If leases arrive while a slot is idle, the credit was too small. The very first leases
+        // are an exception.
         if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
-            self.pace.starved();
+            self.estimator.starved();
         }
-        // Every lease is entered into `out`, even one that is refused, so that it gets exactly one answer.
-        // A lease starts only when `Sharing` allots it a slot, and waits in `queue` until then.
+        // Every lease is added to `out`, even one that is rejected, so that exactly one result is
+        // sent for it. A lease waits in `queue` until `Sharing` allots it a slot.
         for mut lease in leases {
             let number = lease.lease;
             if self.out.contains_key(&number) {
                 self.refuse(format!("lease {number} twice").into(), effects);
                 return;
             }
-            let is_cut = self.patience.cut(&mut lease.case);
-            let out = LeasedOut {
+            let is_capped = self.timeouts.cap(&mut lease.case);
+            let out = OutstandingLease {
                 arrived: now,
                 queued: None,
                 keep_output: lease.keep_output,
                 withdrawn: false,
-                is_cut,
+                is_capped,
             };
             self.out.insert(number, out);
             match confined(&lease.case) {
@@ -553,13 +566,13 @@ impl Session {
                     self.queue.push_back(lease);
                 }
                 Err(error) => {
-                    log::debug!("refusing lease {number}: {error}");
+                    log::debug!("rejecting lease {number}: {error}");
                     let reason = error.to_string();
                     let ending = RemoteEnding::Failed {
                         outcome: Outcome::Fail,
                         reason,
                     };
-                    self.answer(now, number, ending, effects);
+                    self.complete_lease(now, number, ending, effects);
                 }
             }
         }
@@ -568,7 +581,7 @@ impl Session {
     fn withdraw(&mut self, now: Instant, leases: &[u64], effects: &mut Vec<Effect>) {
         let mut begun = Vec::new();
         for &number in leases {
-            // A lease that is not out was answered in the meantime.
+            // A lease that is no longer outstanding has finished in the meantime.
             let Some(out) = self.out.get_mut(&number) else {
                 continue;
             };
@@ -576,7 +589,7 @@ impl Session {
             let before = self.queue.len();
             self.queue.retain(|lease| lease.lease != number);
             if self.queue.len() < before {
-                self.answer(now, number, RemoteEnding::Withdrawn, effects);
+                self.complete_lease(now, number, RemoteEnding::Withdrawn, effects);
             } else {
                 begun.push(number);
             }
@@ -594,7 +607,8 @@ impl Session {
     fn allotted(&mut self, allotment: Allotment, effects: &mut Vec<Effect>) {
         match allotment {
             Allotment::Start(number) => {
-                // A lease that is not there was answered in the meantime, which frees its slot.
+                // A lease that is no longer queued has ended in the meantime, which already freed
+                // its slot.
                 let at = self.queue.iter().position(|lease| lease.lease == number);
                 if let Some(lease) = at.and_then(|at| self.queue.remove(at)) {
                     effects.push(Effect::Run(Box::new(lease)));
@@ -603,7 +617,7 @@ impl Session {
             Allotment::Reclaim => effects.push(Effect::Reclaim),
             Allotment::Share(share) => {
                 if mem::replace(&mut self.share, share) != share {
-                    self.tell_credit(0, effects);
+                    self.send_credit(0, effects);
                     effects.push(Effect::Send(WorkMessage::Share(share)));
                 }
             }
@@ -620,7 +634,7 @@ impl Session {
             .is_none()
         {
             self.running += 1;
-            self.news(now, RemoteNews::Started { lease, name }, 0, effects);
+            self.enqueue_update(now, LeaseUpdate::Started { lease, name }, 0, effects);
         }
     }
 
@@ -635,14 +649,15 @@ impl Session {
             return;
         };
         if let LeaseResult::Judged(judged) = &ending {
-            // With all of its time it might have passed, so this is no TIMEOUT.
-            if out.is_cut && judged.run.output.timed_out {
-                let seconds = self.patience.test.as_secs();
+            // The test might have passed with its full timeout, so this is not a TIMEOUT.
+            if out.is_capped && judged.run.output.timed_out {
+                let seconds = self.timeouts.test.as_secs();
                 let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
-                self.answer(now, lease, RemoteEnding::ExecutorError { reason }, effects);
+                self.complete_lease(now, lease, RemoteEnding::ExecutorError { reason }, effects);
                 return;
             }
-            // The job process reports a start a little late.
+            // The job process reports a start a little late, so cap the queueing time at the total
+            // time minus the test's duration.
             let latest = now
                 .saturating_duration_since(out.arrived)
                 .checked_sub(judged.run.output.duration);
@@ -650,15 +665,15 @@ impl Session {
                 .queued
                 .map(|queued| queued.min(latest.unwrap_or(queued)));
             self.done.ran += 1;
-            self.pace.took(judged.run.output.duration);
+            self.estimator.took(judged.run.output.duration);
             self.done.unexpected += u64::from(ending.as_expected() == Some(false));
         }
         let ending = ending.into_ending(out.keep_output);
-        self.answer(now, lease, ending, effects);
+        self.complete_lease(now, lease, ending, effects);
     }
 
-    /// Sends the one answer to a lease.
-    fn answer(
+    /// Removes a lease and queues its result for the client.
+    fn complete_lease(
         &mut self,
         now: Instant,
         lease: u64,
@@ -684,9 +699,9 @@ impl Session {
         let queued = out
             .queued
             .unwrap_or_else(|| now.saturating_duration_since(out.arrived));
-        self.news(
+        self.enqueue_update(
             now,
-            RemoteNews::Finished {
+            LeaseUpdate::Finished {
                 lease,
                 ending,
                 queued,
@@ -696,46 +711,56 @@ impl Session {
         );
     }
 
-    fn news(&mut self, now: Instant, news: RemoteNews, bytes: usize, effects: &mut Vec<Effect>) {
-        // A frame has room for the largest output alone, but not for others before it.
-        if self.batch.bytes + bytes > NEWS_BYTES {
+    fn enqueue_update(
+        &mut self,
+        now: Instant,
+        updates: LeaseUpdate,
+        bytes: usize,
+        effects: &mut Vec<Effect>,
+    ) {
+        // A frame can hold the largest output, but only if nothing else is batched with it.
+        if self.batch.bytes + bytes > MAX_UPDATE_BYTES {
             self.flush(effects);
         }
         let batch = &mut self.batch;
-        batch.closes.get_or_insert(now + NEWS_WAIT);
-        batch.finished += usize::from(matches!(news, RemoteNews::Finished { .. }));
-        batch.news.push(news);
+        batch.flush_at.get_or_insert(now + MAX_UPDATE_DELAY);
+        batch.finished += usize::from(matches!(updates, LeaseUpdate::Finished { .. }));
+        batch.updates.push(updates);
         batch.bytes += bytes;
-        let full = batch.news.len() >= MAX_NEWS || batch.bytes >= NEWS_BYTES;
-        // If too much credit were held back, this machine would run out of tests.
-        let returns = batch.finished * 4 >= self.credit as usize;
-        // If hardly any leases wait, the client has no more of them, or does not know that they are needed.
+        let full = batch.updates.len() >= MAX_UPDATES_PER_BATCH || batch.bytes >= MAX_UPDATE_BYTES;
+        // Finished leases use up credit until they are reported, so flush before this machine runs
+        // out of tests.
+        let holds_back_credit = batch.finished * 4 >= self.credit as usize;
+        // If few leases are queued, the client either has no more or does not know that more are
+        // needed, so send the results without delay.
         let starving = batch.finished > 0 && self.waiting() < usize::from(self.slots());
-        if full || returns || starving {
+        if full || holds_back_credit || starving {
             self.flush(effects);
         }
     }
 
     fn flush(&mut self, effects: &mut Vec<Effect>) {
         let batch = mem::take(&mut self.batch);
-        if !batch.news.is_empty() {
-            // Credit comes first, so that the client already uses it when it reacts to the news.
+        if !batch.updates.is_empty() {
+            // Send the credit first, so that the client already applies it when it handles the
+            // results.
             if self.state == SessionState::Working {
-                self.tell_credit(self.credit, effects);
+                self.send_credit(self.credit, effects);
             }
-            effects.push(Effect::Send(WorkMessage::News(batch.news)));
+            effects.push(Effect::Send(WorkMessage::News(batch.updates)));
         }
     }
 
     fn time(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.batch.closes.is_some_and(|closes| closes <= now) {
+        if self.batch.flush_at.is_some_and(|flush_at| flush_at <= now) {
             self.flush(effects);
         }
         if self.until.is_some_and(|until| until <= now) {
             let what = match self.state {
                 SessionState::Asked => "no work packet was received",
                 SessionState::Receiving => "no blobs were received",
-                // No refusal: the client may need this machine later, so it should queue again.
+                // Close rather than reject: the client may need this machine later, and should be
+                // able to queue again.
                 _ => {
                     self.close("nothing was assigned while others waited".into(), effects);
                     return;
@@ -750,14 +775,14 @@ impl Session {
         if self.state == SessionState::Working {
             let idle = self.out.is_empty() && self.others;
             self.until = if idle {
-                self.until.or(Some(now + self.patience.idle))
+                self.until.or(Some(now + self.timeouts.idle))
             } else {
                 None
             };
         }
     }
 
-    fn refuse(&mut self, reason: Farewell, effects: &mut Vec<Effect>) {
+    fn refuse(&mut self, reason: CloseReason, effects: &mut Vec<Effect>) {
         self.flush(effects);
         effects.push(Effect::Send(WorkMessage::Refused {
             reason: reason.clone(),
@@ -766,7 +791,7 @@ impl Session {
     }
 
     /// Ends the session from this side.
-    fn close(&mut self, reason: Farewell, effects: &mut Vec<Effect>) {
+    fn close(&mut self, reason: CloseReason, effects: &mut Vec<Effect>) {
         let text = reason.to_string();
         effects.push(Effect::Close(reason));
         self.over(text, effects);
@@ -783,9 +808,10 @@ impl Session {
     }
 }
 
-// On a machine that drains, running tests end as usual, and the client gets all others back.
+// While the machine is draining, running tests finish as usual and all other leases are returned to
+// the client.
 impl Session {
-    /// Begins or ends draining.
+    /// Starts or stops draining.
     fn drain(&mut self, on: bool, effects: &mut Vec<Effect>) {
         if mem::replace(&mut self.draining, on) == on || self.state != SessionState::Working {
             return;
@@ -793,16 +819,16 @@ impl Session {
         if on {
             effects.extend([Effect::Reclaim, Effect::Send(WorkMessage::Draining)]);
         }
-        self.tell_credit(0, effects);
+        self.send_credit(0, effects);
     }
 
-    /// Lets a lease that the pool has given back wait here again.
+    /// Requeues a lease that the pool has returned.
     fn reclaimed(&mut self, now: Instant, lease: u64, case: TestCase, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.get(&lease) else {
             return;
         };
         if out.withdrawn {
-            self.answer(now, lease, RemoteEnding::Withdrawn, effects);
+            self.complete_lease(now, lease, RemoteEnding::Withdrawn, effects);
             return;
         }
         self.queue.push_front(RemoteLease {
@@ -810,21 +836,22 @@ impl Session {
             case,
             keep_output: out.keep_output,
         });
-        effects.push(Effect::Demand(Demand::SelectionSnapshot(lease)));
+        effects.push(Effect::Demand(Demand::Reclaimed(lease)));
     }
 
-    /// While draining, returns the leases that wait, and ends the session after the last result.
+    /// While draining, returns the queued leases to the client, and ends the session after the last
+    /// result.
     fn return_leases(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.draining || self.is_over() {
             return;
         }
         for lease in mem::take(&mut self.queue) {
-            self.answer(now, lease.lease, RemoteEnding::Withdrawn, effects);
+            self.complete_lease(now, lease.lease, RemoteEnding::Withdrawn, effects);
         }
-        // A client accepts returned leases only while its credit is 0.
+        // Flush now, because a client accepts returned leases only while its credit is 0.
         self.flush(effects);
         if self.out.is_empty() {
-            self.close(Farewell::Drained, effects);
+            self.close(CloseReason::Drained, effects);
         }
     }
 }

@@ -12,7 +12,8 @@ use flotilla_store::cleaning::Retention;
 
 use super::input_store::StorePaths;
 
-/// The maximum number of bytes that may wait for one client: enough for the output of dozens of failing tests.
+/// The maximum number of bytes queued for sending to one client: enough for the output of dozens of
+/// failing tests.
 pub const OUTGOING: usize = 128 << 20;
 
 /// The settings for running the tests of peers.
@@ -26,31 +27,36 @@ pub struct WorkSettings {
     pub workspace_limit: u64,
     /// Workspaces that were not used for this long are removed.
     pub workspace_age: Duration,
-    /// The built-in shell's command, whose program is an absolute path. Empty: there is no built-in shell.
+    /// The built-in shell's command, whose program is an absolute path. Empty: there is no built-in
+    /// shell.
     pub builtin: Vec<OsString>,
-    /// The command that starts the [job process](flotilla_sandbox::job_process) of each job. Empty: all jobs are refused.
+    /// The command that spawns each job's [job process](flotilla_sandbox::job_process). If empty,
+    /// all jobs are rejected.
     pub job_process: Vec<OsString>,
-    /// Jobs are confined as well as this machine can, and refused if that is less than this.
+    /// The minimum confinement. Jobs use the best level available, and are rejected if that is
+    /// weaker than this.
     pub confine: Extent,
-    /// The network of the tests.
+    /// The network access of the tests.
     pub network: JobNetwork,
     /// The limits of each job.
     pub limits: JobLimits,
     /// Variables that are set for all tests of peers. They override the client's.
     pub env: Vec<(OsString, OsString)>,
-    /// How many clients are served at a time.
+    /// How many clients are served concurrently.
     pub clients: NonZeroU16,
-    /// How long a shutdown that drains waits for running tests.
+    /// How long a graceful shutdown waits for running tests.
     pub drain: Duration,
     /// The timeouts for clients.
-    pub patience: Patience,
-    /// How long the result of a test that SIGTERM or SIGKILL has ended is held back. A batch system signals all processes
-    /// of a job, in any order: if this one is next, the result is not the test's own, and is never sent.
+    pub timeouts: ClientTimeouts,
+    /// How long to hold back the result of a test that was killed by SIGTERM or SIGKILL. A batch
+    /// system signals all processes of a job in arbitrary order. If this process is signalled next,
+    /// the test was not at fault, and its result is never sent.
     pub hold_killed: Duration,
 }
 
 impl WorkSettings {
-    /// Returns these directories with the limits of the store. `user` is that of tests, if not that of this process.
+    /// Combines these directories with the store's limits. `user` is the user that tests run as, if
+    /// different from this process's.
     pub fn store_paths(&self, blobs: PathBuf, work: PathBuf, user: Option<u32>) -> StorePaths {
         let retention = Retention {
             blob_age: self.store_age,
@@ -69,7 +75,8 @@ impl WorkSettings {
 }
 
 impl Default for WorkSettings {
-    /// 10 GiB of blobs for 30 days, 20 GiB of workspaces for 14, no built-in shell, no job process, no variables.
+    /// Keeps 10 GiB of blobs for 30 days and 20 GiB of workspaces for 14 days. Sets no built-in
+    /// shell, job process or environment variables.
     fn default() -> Self {
         Self {
             store_limit: 10 << 30,
@@ -82,46 +89,49 @@ impl Default for WorkSettings {
             network: JobNetwork::default(),
             limits: JobLimits::for_slots(1),
             env: Vec::new(),
-            // Twice the links that one key may have.
+            // 16, which is twice the number of links that one key may have.
             clients: NonZeroU16::MIN.saturating_add(15),
             drain: Duration::from_secs(60),
-            patience: Patience::default(),
+            timeouts: ClientTimeouts::default(),
             hold_killed: Duration::ZERO,
         }
     }
 }
 
-/// The time limits for a client that this machine or another client waits for.
+/// The timeouts that keep a client from blocking this machine or other clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Patience {
-    /// From its turn to its packet. It may have to scan its inputs first.
+pub struct ClientTimeouts {
+    /// From the start of the client's turn until its packet arrives. The client may have to scan
+    /// its inputs first.
     pub packet: Duration,
-    /// From one pack to the next, while blobs are wanted.
+    /// Between two packs, while blobs are outstanding.
     pub pack: Duration,
-    /// For each MiB of a blob from another peer. After that the client sends the blob.
+    /// For each MiB of a blob from another peer. On expiry, the client sends the blob instead.
     pub piece: Duration,
-    /// Without any lease, while another client waits.
+    /// For holding no leases while another client is waiting.
     pub idle: Duration,
-    /// For one test, whatever time limit it asks for.
+    /// For a single test, regardless of the timeout that it requests.
     pub test: Duration,
 }
 
-impl Patience {
-    /// Cuts the times that a test asks for. Returns whether its time limit was among them.
-    pub(super) fn cut(&self, case: &mut TestCase) -> bool {
-        let is_cut = case.timeout > self.test;
+impl ClientTimeouts {
+    /// Caps all of a test's timeouts at this machine's limit. Returns whether the test's main
+    /// timeout was reduced.
+    pub(super) fn cap(&self, case: &mut TestCase) -> bool {
+        let is_capped = case.timeout > self.test;
         for command in case.preparing_commands_mut() {
             command.timeout = self.test.min(command.timeout);
         }
         for time in [&mut case.timeout].into_iter().chain(&mut case.term_grace) {
             *time = self.test.min(*time);
         }
-        is_cut
+        is_capped
     }
 }
 
-impl Default for Patience {
-    /// One minute; half a minute for an idle client, 1.25 s for another peer, and an hour for a test.
+impl Default for ClientTimeouts {
+    /// One minute, except 30 s for an idle client, 1.25 s for another peer, and one hour for a
+    /// test.
     fn default() -> Self {
         let minute = Duration::from_secs(60);
         Self {

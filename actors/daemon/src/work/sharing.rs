@@ -1,11 +1,13 @@
-//! Decides which lease of which job starts next: a state machine without clock, link or actor.
+//! The slot scheduler: decides which lease of which job starts next. A pure state machine (no
+//! clock, links or actors).
 //!
-//! A free slot goes to the job that has the fewest. Among equals, jobs take turns by the time that their tests have
-//! had, so that long tests gain nothing; within a turn, the job that will end first goes first. A running test is never
-//! interrupted.
+//! A free slot goes to the job that holds the fewest. Ties are broken round-robin, in turns
+//! measured by the slot time that each job has consumed, so that long tests gain no advantage.
+//! Within a turn, the job with the least remaining time goes first. A running test is never
+//! preempted.
 //!
-//! A job that has the machine to itself gets a queue in its job process, because short tests must cross the pipes in
-//! batches. That queue is recalled as soon as anybody else needs a slot.
+//! A job that has the machine to itself may queue leases in its job process, because short tests
+//! must cross the pipes in batches. That queue is reclaimed as soon as anyone else needs a slot.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
@@ -15,47 +17,48 @@ use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::Share;
 use flotilla_net::link::LinkId;
 
-use super::pace::least;
+use super::credit::min_credit;
 
-/// How many times a local pool's queue the job process of a lone job gets, if the credit allows.
+/// The queue length for an uncontended job, as a multiple of a local pool's queue, if the credit
+/// allows.
 const POOL_QUEUES: usize = 5;
-/// The time in slots that a job has in one turn. What it takes beyond that counts against its next turns.
+/// The slot time that a job may use per turn. Any excess is charged to its next turns.
 const TURN: Duration = Duration::from_millis(100);
 
-/// What a session reports about its job. Leases have the client's numbers.
+/// An update from a session about its job. Leases are identified by the client's numbers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Demand {
     /// The job is ready for tests; its run has about this many.
     Ready(u64),
     /// A lease has arrived.
     Waits(u64, Option<Exclusion>),
-    /// A lease has come back from the job process, and waits again.
-    SelectionSnapshot(u64),
-    /// A lease is answered, whether it has run or not.
+    /// A lease was reclaimed from the job process, and is waiting again.
+    Reclaimed(u64),
+    /// A lease has ended, whether it ran or not.
     Ended(u64),
 }
 
-/// What a session is told.
+/// A scheduling decision for a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Allotment {
     /// Pass this lease to the job process.
     Start(u64),
-    /// Take back the leases that wait in the job process.
+    /// Reclaim the leases that are queued in the job process.
     Reclaim,
-    /// Who uses the machine now.
+    /// How the machine is now shared.
     Share(Share),
 }
 
-/// An input of [`Sharing`].
+/// An input to [`Sharing`].
 #[derive(Debug)]
 pub enum Input {
-    /// A report of the session with this link.
+    /// An update from the session on this link.
     Job(LinkId, Demand),
     /// No process of this job is left.
     JobEnded(LinkId),
-    /// This machine's own user has claimed this many slots.
+    /// The number of slots that local runners have claimed.
     Claimed(u16),
-    /// All tests of the local runner with this link that have a permit or wait for one.
+    /// All tests of the local runner on this link that hold a permit or are waiting for one.
     Local(LinkId, Vec<(u64, Exclusion)>),
 }
 
@@ -64,36 +67,38 @@ pub enum Input {
 pub struct Sharing {
     slots: u16,
     claimed: u16,
-    /// Whether each job has a network namespace. Its groups and serial tests then meet no others.
+    /// Whether each job has a network namespace. If so, its groups and serial tests cannot conflict
+    /// with other jobs.
     isolated: bool,
-    jobs: BTreeMap<LinkId, Sharer>,
-    line: PermitLine,
+    jobs: BTreeMap<LinkId, JobState>,
+    permit_queue: PermitQueue,
     /// The number of the current turn.
     turn: u32,
-    /// Until when the time of running tests is counted.
+    /// The time up to which running tests have been accounted for.
     counted: Option<Instant>,
 }
 
 /// A job that is ready for tests.
 #[derive(Debug, Default)]
-struct Sharer {
-    /// Leases that need a permit, and are not in the line for it yet.
-    excluding: VecDeque<(u64, Exclusion)>,
+struct JobState {
+    /// Leases that need a permit, and are not queued for it yet.
+    needing_permit: VecDeque<(u64, Exclusion)>,
     /// Leases that need only a slot.
     waiting: VecDeque<u64>,
-    /// Leases that the job process has.
+    /// Leases that were passed to the job process.
     held: BTreeSet<u64>,
-    /// Whether the job process was given a queue since the last recall.
+    /// Whether leases were queued in the job process since the last reclaim.
     has_queue: bool,
-    /// How far the job has got through the turns.
+    /// The job's virtual time, which determines its turn.
     position: Duration,
-    /// The job's time in slots, the leases that have ended there, and the tests of its whole run.
+    /// The job's total slot time, followed by its number of finished leases and the number of tests
+    /// in its run.
     spent: Duration,
     ended: u64,
     tests: u64,
 }
 
-impl Sharer {
+impl JobState {
     fn has_work(&self) -> bool {
         !self.waiting.is_empty() || !self.held.is_empty()
     }
@@ -102,8 +107,8 @@ impl Sharer {
         u32::try_from(self.position.as_nanos() / TURN.as_nanos()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the microseconds that the rest of its run would take; 0 before its first result.
-    fn rest(&self) -> u128 {
+    /// Estimates the remaining time of the job's run in microseconds; 0 before its first result.
+    fn remaining_micros(&self) -> u128 {
         let mean = self
             .spent
             .as_micros()
@@ -119,20 +124,22 @@ impl Sharer {
 }
 
 impl Sharing {
-    /// Creates the state of a machine with this many slots. `isolated`: each job has a network namespace.
+    /// Creates the scheduler for a machine with this many slots. `isolated` is whether each job has
+    /// its own network namespace.
     pub fn new(slots: u16, isolated: bool) -> Self {
         Self {
             slots: slots.max(1),
             claimed: 0,
             isolated,
             jobs: BTreeMap::new(),
-            line: PermitLine::default(),
+            permit_queue: PermitQueue::default(),
             turn: 0,
             counted: None,
         }
     }
 
-    /// Returns who uses the machine. Clients keep one slot, since they would otherwise wait for a whole local run.
+    /// Returns how the machine is shared. Clients always keep one slot, since they would otherwise
+    /// wait for a whole local run.
     pub fn share(&self) -> Share {
         Share {
             clients: u16::try_from(self.jobs.len()).unwrap_or(u16::MAX),
@@ -143,13 +150,13 @@ impl Sharing {
 
     /// Returns the tests of a local runner that may run.
     pub fn permits(&self, link: LinkId) -> Vec<u64> {
-        self.line
+        self.permit_queue
             .tests_of(Party::Local(link))
             .filter_map(|(test, permitted)| permitted.then_some(test))
             .collect()
     }
 
-    /// Handles one input and appends what sessions must be told, in order.
+    /// Handles one input and appends the resulting decisions to `effects`, in order.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<(LinkId, Allotment)>) {
         self.count_time(now);
         let before = self.share();
@@ -157,16 +164,16 @@ impl Sharing {
             Input::Job(link, demand) => self.demand(link, demand),
             Input::JobEnded(link) => {
                 self.jobs.remove(&link);
-                self.line.leave(Party::Client(link), |_| true);
+                self.permit_queue.leave(Party::Client(link), |_| true);
             }
             Input::Claimed(claimed) => self.claimed = claimed,
             Input::Local(link, tests) => {
                 let party = Party::Local(link);
-                self.line.leave(party, |test| {
+                self.permit_queue.leave(party, |test| {
                     tests.iter().all(|(listed, _)| *listed != test)
                 });
                 for (test, exclusion) in tests {
-                    self.line.enter(party, test, exclusion);
+                    self.permit_queue.enter(party, test, exclusion);
                 }
             }
         }
@@ -179,11 +186,11 @@ impl Sharing {
                     .map(|link| (*link, Allotment::Share(share))),
             );
         }
-        for (party, lease) in self.line.permit().into_iter().rev() {
+        for (party, lease) in self.permit_queue.permit().into_iter().rev() {
             if let Party::Client(link) = party
                 && let Some(job) = self.jobs.get_mut(&link)
             {
-                // Other tests wait for its end.
+                // Run it first, because other tests are waiting for its permit.
                 job.waiting.push_front(lease);
             }
         }
@@ -200,7 +207,7 @@ impl Sharing {
         for job in self.jobs.values_mut() {
             let time = passed * job.held.len().min(self.slots.into()) as u32;
             job.spent += time;
-            // Time that nobody else wanted is free.
+            // Uncontended time is not charged.
             if is_contended {
                 job.position += time;
             }
@@ -209,14 +216,15 @@ impl Sharing {
 
     fn demand(&mut self, link: LinkId, demand: Demand) {
         if let Demand::Ready(tests) = demand {
-            // In the next turn: a stream of new jobs would otherwise keep this one from ending.
+            // Start in the next turn, or a stream of new jobs could prevent the current turn from
+            // ever ending.
             let position = TURN * self.turn.saturating_add(1);
             self.jobs.insert(
                 link,
-                Sharer {
+                JobState {
                     tests,
                     position,
-                    ..Sharer::default()
+                    ..JobState::default()
                 },
             );
         }
@@ -232,57 +240,59 @@ impl Sharing {
                     exclusion.group = None;
                     exclusion.serial = false;
                 }
-                job.excluding.push_back((lease, exclusion));
+                job.needing_permit.push_back((lease, exclusion));
             }
-            Demand::SelectionSnapshot(lease) => {
+            Demand::Reclaimed(lease) => {
                 if job.held.remove(&lease) {
                     job.waiting.push_front(lease);
                 }
             }
             Demand::Ended(lease) => {
-                self.line.leave(party, |test| test == lease);
+                self.permit_queue.leave(party, |test| test == lease);
                 if job.held.remove(&lease) {
                     job.ended += 1;
                 } else {
                     job.waiting.retain(|other| *other != lease);
-                    job.excluding.retain(|(other, _)| *other != lease);
+                    job.needing_permit.retain(|(other, _)| *other != lease);
                 }
             }
         }
-        // No more than could run, so that one client cannot fill the line.
-        while self.line.tests_of(party).count() < self.slots.into()
-            && let Some((lease, exclusion)) = job.excluding.pop_front()
+        // Enqueue no more tests than could run, so that one client cannot fill the permit queue.
+        while self.permit_queue.tests_of(party).count() < self.slots.into()
+            && let Some((lease, exclusion)) = job.needing_permit.pop_front()
         {
-            self.line.enter(party, lease, exclusion);
+            self.permit_queue.enter(party, lease, exclusion);
         }
     }
 
-    /// Gives out the free slots.
+    /// Allocates the free slots.
     fn allot(&mut self, effects: &mut Vec<(LinkId, Allotment)>) {
-        // A job that is alone gets far more leases than there are slots, so that its job process never
-        // waits for the next one. As soon as it is not alone, that queue is taken back.
+        // An uncontended job is given far more leases than there are slots, so that its job process
+        // never waits for the next one. That queue is reclaimed as soon as there is contention.
         let is_alone = self.claimed == 0 && !self.is_contended();
         let max_held = if is_alone {
-            POOL_QUEUES * least(self.slots) as usize
+            POOL_QUEUES * min_credit(self.slots) as usize
         } else {
             self.share().slots.into()
         };
         for (link, job) in &mut self.jobs {
             if !is_alone && mem::take(&mut job.has_queue) {
-                log::debug!("recalling the queue of the job on {link:?}");
+                log::debug!("reclaiming the queue of the job on {link:?}");
                 effects.push((*link, Allotment::Reclaim));
             }
         }
 
-        // Recalled leases count as held until they are back, so no slot is given out twice. Each free
-        // slot goes to the job with the fewest, then the earliest turn, then the least time left.
+        // Leases that are being reclaimed stay in `held` until they are back, so no slot is
+        // allocated twice. Each free slot goes to the job with the fewest slots, then the earliest
+        // turn, then the least time left.
         let held: usize = self.jobs.values().map(|job| job.held.len()).sum();
         for _ in held..max_held {
             let wanting = self
                 .jobs
                 .iter_mut()
                 .filter(|(_, job)| !job.waiting.is_empty());
-            let next = wanting.min_by_key(|(_, job)| (job.held.len(), job.turn(), job.rest()));
+            let next =
+                wanting.min_by_key(|(_, job)| (job.held.len(), job.turn(), job.remaining_micros()));
             let Some((link, job)) = next else { return };
             let Some(lease) = job.waiting.pop_front() else {
                 return;
@@ -291,7 +301,8 @@ impl Sharing {
             job.has_queue |= job.held.len() > self.slots.into();
             effects.push((*link, Allotment::Start(lease)));
             self.turn = job.turn();
-            // Turns cannot be saved up: a job that was idle must not shut the others out when it returns.
+            // Turns cannot be saved up: a job that was idle must not shut the others out when it
+            // returns.
             for job in self.jobs.values_mut() {
                 job.position = job.position.max(TURN * self.turn);
             }
@@ -309,25 +320,26 @@ enum Party {
 }
 
 #[derive(Debug)]
-struct InLine {
+struct PermitRequest {
     party: Party,
     test: u64,
     exclusion: Exclusion,
     permitted: bool,
 }
 
-/// Keeps HEAVY tests, serial tests and the tests of a group apart, across all runs that use this machine.
+/// Keeps HEAVY tests, serial tests and the tests of a group apart, across all runs that use this
+/// machine.
 ///
-/// Such tests stand in one line, in order of arrival, until they end. A test gets its permit when none
-/// of those before it is in its way, so that nobody waits for ever.
+/// Such tests stay in a single FIFO queue until they finish. A test is granted its permit once it
+/// conflicts with none of the tests ahead of it, so that no test starves.
 #[derive(Debug, Default)]
-struct PermitLine(Vec<InLine>);
+struct PermitQueue(Vec<PermitRequest>);
 
-impl PermitLine {
-    /// Adds a test, unless it is in the line.
+impl PermitQueue {
+    /// Adds a test, unless it is already queued.
     fn enter(&mut self, party: Party, test: u64, exclusion: Exclusion) {
         if self.tests_of(party).all(|(other, _)| other != test) {
-            self.0.push(InLine {
+            self.0.push(PermitRequest {
                 party,
                 test,
                 exclusion,
@@ -336,7 +348,7 @@ impl PermitLine {
         }
     }
 
-    /// Removes those tests of a party that have ended.
+    /// Removes a party's finished tests.
     fn leave(&mut self, party: Party, has_ended: impl Fn(u64) -> bool) {
         self.0
             .retain(|entry| entry.party != party || !has_ended(entry.test));
@@ -350,22 +362,22 @@ impl PermitLine {
             .map(|entry| (entry.test, entry.permitted))
     }
 
-    /// Gives out the permits that are due, and returns their tests.
+    /// Grants all permits that have become available, and returns the tests that received one.
     fn permit(&mut self) -> Vec<(Party, u64)> {
         let mut heavy = 0;
         let mut max_allowed = u16::MAX;
         let mut groups = BTreeSet::new();
         let mut new = Vec::new();
         let mut has_serial = false;
-        for InLine {
+        for PermitRequest {
             party,
             test,
             exclusion,
             permitted,
         } in &mut self.0
         {
-            // A test counts against those behind it whether or not it has a permit yet. Otherwise a stream of
-            // later tests could keep it waiting.
+            // A test blocks those behind it whether or not it has a permit yet. Otherwise a stream
+            // of later tests could starve it.
             let mut is_free = true;
             if let Some(group) = exclusion.group.as_deref() {
                 is_free &= groups.insert(group);
@@ -375,7 +387,7 @@ impl PermitLine {
                 has_serial = true;
             }
             if let Some(allowed) = exclusion.max_heavy {
-                // The strictest run decides.
+                // The strictest run's limit applies.
                 max_allowed = max_allowed.min(allowed.max(1));
                 heavy += 1;
                 is_free &= heavy <= usize::from(max_allowed);
@@ -467,7 +479,7 @@ mod tests {
                                 runs[to]
                                     .queue
                                     .drain(..)
-                                    .map(|lease| (to, Demand::SelectionSnapshot(lease))),
+                                    .map(|lease| (to, Demand::Reclaimed(lease))),
                             );
                         }
                         Allotment::Share(_) => {}

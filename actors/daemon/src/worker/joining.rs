@@ -1,9 +1,9 @@
-//! A worker that connects to its runner, and does so again for as long as the run may need it.
+//! A worker that connects to its runner, and reconnects for as long as the run may need it.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::join::{JoinError, JoinKeys};
 use flotilla_net::link::{Reception, greet};
 use flotilla_os::host_name;
@@ -12,45 +12,49 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{WorkPort, WorkerError};
 
 /// The pause between two attempts to reach the runner.
-const PAUSE: Duration = Duration::from_millis(500);
-/// How long a worker waits for the answer to its greeting before it connects again. Nothing is sent meanwhile, so it
-/// would not notice that a router has dropped the connection.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+/// How long a worker waits for the answer to its greeting before it reconnects. The connection is
+/// idle meanwhile, so the worker would not notice if a router dropped it.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How a worker joins a run.
 pub struct Joining {
-    /// The addresses of the runner, each `HOST:PORT`; all are tried at once.
+    /// The addresses of the runner, each `HOST:PORT`. All are tried concurrently.
     pub addresses: Vec<String>,
     /// The keys of the run.
     pub keys: JoinKeys,
-    /// Whether another run may hold the runner's port for a while: the keys are made with the id of a run.
-    pub outwaits_other_runs: bool,
-    /// A word that no other worker of the run has. By it the runner knows a worker that comes back. `None`: the one that
-    /// the store has.
+    /// Whether to keep waiting if another run holds the runner's port. Set when the keys are
+    /// derived from a run id.
+    pub waits_for_own_run: bool,
+    /// An id that is unique among the run's workers, by which the runner recognises a worker that
+    /// reconnects. If `None`, the id saved in the store is used.
     pub id: Option<String>,
-    /// The file that the keys were made from, if any.
+    /// The file that the keys were derived from, if any.
     pub secret_file: Option<PathBuf>,
-    /// How long the worker looks for the runner: at first, and after each lost connection.
+    /// How long the worker tries to reach the runner, both initially and after each lost
+    /// connection.
     pub wait: Duration,
-    /// Shows a line to the user.
+    /// Prints a line for the user.
     pub tell: fn(&str),
 }
 
 impl Joining {
-    /// Works for the runner until it has no more use for this worker, or cannot be found.
+    /// Serves the runner until it no longer needs this worker, or cannot be reached.
     pub(super) async fn serve(self, id: &str, port: &mut WorkPort) -> Result<(), WorkerError> {
         let greeting = format!("{id} {}", host_name());
-        let mut has_met = false;
-        let mut is_told = false;
+        let mut has_connected = false;
+        let mut is_reported = false;
         let mut was_refused = false;
         let mut since = Instant::now();
         let reason = loop {
             let (address, mut stream) = match self.keys.connect(&self.addresses).await {
                 Ok(connected) => connected,
-                // The next run has taken the address.
-                Err(JoinError::OtherRun(_)) if has_met => break Farewell::RunOver.to_string(),
+                // A later run has taken over the address.
+                Err(JoinError::OtherRun(_)) if has_connected => {
+                    break CloseReason::RunOver.to_string();
+                }
                 Err(error @ JoinError::OtherRun(_))
-                    if !self.outwaits_other_runs || since.elapsed() >= self.wait =>
+                    if !self.waits_for_own_run || since.elapsed() >= self.wait =>
                 {
                     return Err(error.into());
                 }
@@ -61,11 +65,11 @@ impl Joining {
                             "{error}; waiting {seconds} s for this worker's run"
                         ));
                     }
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                     continue;
                 }
-                Err(_) if was_refused && !has_met && since.elapsed() >= self.wait => {
-                    break "found only a run with another secret or --join-id, which is over"
+                Err(_) if was_refused && !has_connected && since.elapsed() >= self.wait => {
+                    break "found only a run with a different secret or --join-id, and that run has ended"
                         .to_owned();
                 }
                 Err(error) if since.elapsed() >= self.wait => {
@@ -75,34 +79,34 @@ impl Joining {
                     );
                 }
                 Err(error) => {
-                    if !std::mem::replace(&mut is_told, true) {
+                    if !std::mem::replace(&mut is_reported, true) {
                         let seconds = self.wait.as_secs();
                         (self.tell)(&format!("{error}; trying for {seconds} s (--join-wait)"));
                     }
-                    sleep(PAUSE).await;
+                    sleep(RETRY_DELAY).await;
                     continue;
                 }
             };
-            has_met = true;
+            has_connected = true;
             match timeout(GREETING_TIMEOUT, greet(&mut *stream, &greeting)).await {
                 Ok(Ok(Reception::Leave(reason))) => break reason,
                 Ok(Ok(Reception::Begin)) => {
                     (self.tell)(&format!("working for the runner at {address}"));
                     match port.serve(stream).await? {
-                        // Either end may be the first to say so.
-                        Some(end) if end.farewell() == Some(&Farewell::RunOver) => {
-                            break Farewell::RunOver.to_string();
+                        // Either side may be the first to report that the run is over.
+                        Some(end) if end.close_reason() == Some(&CloseReason::RunOver) => {
+                            break CloseReason::RunOver.to_string();
                         }
                         Some(end) => (self.tell)(&format!("{end}; connecting again")),
                         None => {}
                     }
                 }
-                Ok(Err(error)) => log::debug!("the greeting has failed: {error}"),
+                Ok(Err(error)) => log::debug!("the greeting failed: {error}"),
                 Err(_) => log::debug!("the runner does not need this worker yet"),
             }
-            is_told = false;
+            is_reported = false;
             since = Instant::now();
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         };
         (self.tell)(&reason);
         Ok(())

@@ -1,4 +1,5 @@
-//! A worker: the Work port without a daemon. It has no identity and no port, and works for one run.
+//! A worker: the Work port's handler without a daemon. It has no identity and no listening port,
+//! and serves a single run.
 
 #![allow(
     clippy::disallowed_methods,
@@ -16,7 +17,7 @@ use std::time::{Duration, SystemTime};
 use actix::{Actor, Addr};
 use flotilla_messages::Extent;
 use flotilla_messages::port::work::WorkMessage;
-use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_net::join::JoinError;
 use flotilla_net::link::{self, ByteStream, Duplex, End, Link, PrivateSocket, Reception, greet};
 use flotilla_net::trust::TrustedKeys;
@@ -40,9 +41,10 @@ use crate::work::{
 
 mod joining;
 
-/// How long a worker waits for the first part of the store: the worker of the last run may still be cleaning up.
-const LOCK_PATIENCE: Duration = Duration::from_millis(300);
-/// The time between two attempts to lock it.
+/// How long a worker waits to lock the first partition of the store, since the previous run's
+/// worker may still be cleaning up.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(300);
+/// The delay between two attempts to lock a partition.
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// How often old inputs are removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -50,16 +52,18 @@ const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// See [`WorkSettings::hold_killed`].
 const HOLD_KILLED: Duration = Duration::from_millis(500);
-/// How long a worker waits for the next pack: the runner serves the workers that came earlier first.
-const TURN_PATIENCE: Duration = Duration::from_secs(6 * 60 * 60);
-/// The default store of root's workers if `nobody`, who runs their tests, cannot reach root's home.
+/// How long a worker waits for the next pack. This is long because the runner serves earlier
+/// workers first.
+const PACK_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
+/// The default store for workers started by root, if `nobody` (the user that runs their tests)
+/// cannot reach root's home directory.
 const SYSTEM_STORE: &str = "/var/cache/flotilla/worker";
 
 /// The directory in which a worker keeps inputs.
 pub enum StoreAt {
-    /// The user has named it.
+    /// A directory that the user specified.
     Named(PathBuf),
-    /// It is in the user's cache.
+    /// The default, in the user's cache directory.
     Default(PathBuf),
 }
 
@@ -67,13 +71,14 @@ pub enum StoreAt {
 pub enum RunnerAt {
     /// At the other end of standard input and output, which must be pipes or sockets.
     Stdio,
-    /// The first process of this user that connects to a unix socket, which the worker creates at this path.
+    /// The first process of this user that connects to a unix socket, which the worker creates at
+    /// this path.
     Socket(PathBuf),
     /// At an address to which the worker connects.
     Address(Box<Joining>),
 }
 
-const STORE_ADVICE: &str = "name another directory with --store (launch.ssh.store or launch.slurm.store, if the run starts the worker)";
+const STORE_ADVICE: &str = "specify another directory with --store (launch.ssh.store or launch.slurm.store, if the run starts the worker)";
 
 /// Why a worker has failed.
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +88,7 @@ pub enum WorkerError {
     Store {
         /// The directory of the store.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// No job process can be started.
@@ -99,8 +104,8 @@ pub enum WorkerError {
     ReadableSecret(PathBuf),
     /// The worker cannot run the tests of this run.
     #[error("{0}")]
-    Unfit(#[source] Farewell),
-    /// There is no runner at this place, or it has refused the worker.
+    Unfit(#[source] CloseReason),
+    /// The runner cannot be reached, or it rejected the worker.
     #[error("cannot work for a runner at {place}: {reason}")]
     Runner {
         /// An address, a path, or standard input.
@@ -116,8 +121,9 @@ pub enum WorkerError {
     Died,
 }
 
-/// Serves a runner with this many slots until it leaves, or until `stop` yields a reason to end. No test is left
-/// running in any case. Workers that use one `store` at the same time have parts of their own in it.
+/// Serves a runner with `slots` slots until it disconnects, or until `stop` yields a reason to
+/// exit. No test is left running in either case. Workers that use the same `store` concurrently
+/// each lock a separate partition of it.
 ///
 /// # Errors
 /// [`WorkerError`]
@@ -128,16 +134,17 @@ pub async fn serve_runner(
     mut settings: WorkSettings,
     stop: impl Future<Output = String>,
 ) -> Result<(), WorkerError> {
-    // Unconfined tests of the same user could otherwise read the secret from this process's environment or memory.
+    // Unconfined tests of the same user could otherwise read the secret from this process's
+    // environment or memory.
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         log::warn!("cannot forbid tracing: {error}");
     }
     if guest_user().is_some() {
-        // That user must be able to pass through the directories of the store.
+        // The user that runs the tests must be able to traverse the store's directories.
         umask(umask(Mode::empty()) - Mode::XOTH);
     }
     settings.hold_killed = HOLD_KILLED;
-    settings.patience.pack = TURN_PATIENCE;
+    settings.timeouts.pack = PACK_TIMEOUT;
     let (StoreAt::Named(dir) | StoreAt::Default(dir)) = &store;
     let (part, lock, confinement) = match (open_store(dir, &settings).await, &store) {
         (Err(WorkerError::Unreachable(_)), StoreAt::Default(_)) => {
@@ -160,7 +167,7 @@ pub async fn serve_runner(
         reason = stop => (Ok(()), reason),
         _ = died.recv() => (Err(WorkerError::Died), String::new()),
     };
-    // An actor that has died needs no message.
+    // Ignore send errors: they only mean that the actor has already died.
     let _ = port
         .handler
         .send(Stop {
@@ -171,13 +178,14 @@ pub async fn serve_runner(
         .await
         .is_err()
     {
-        log::debug!("not waiting any longer for a runner that does not read");
+        log::debug!("timed out waiting for the runner to read the last messages");
     }
     result
 }
 
-/// Locks a part of the store, and finds out how tests are confined there: fully if that is possible, and otherwise only as
-/// far as the settings require. Partial confinement fails many good tests, since it has no loopback and no unix sockets.
+/// Locks a partition of the store, and chooses the confinement for tests: full if possible, and
+/// otherwise only what the settings require. Partial confinement breaks many valid tests, since it
+/// allows neither loopback nor unix sockets.
 async fn open_store(
     store: &Path,
     settings: &WorkSettings,
@@ -219,12 +227,12 @@ fn is_readable(file: &Path, confinement: &Confinement) -> bool {
         && !confinement.hide.iter().any(hides)
 }
 
-/// Returns the id of the workers that use this part of a store. It outlives each of them, so that a run which has dismissed one
-/// knows it again after a restart.
-fn lasting_id(part: &Path) -> String {
+/// Returns the worker id saved in this partition of the store. The id outlives the worker, so that
+/// a run recognises a dismissed worker after it restarts.
+fn persistent_id(part: &Path) -> String {
     let path = part.join("id");
     let known = std::fs::read_to_string(&path).unwrap_or_default();
-    // The store may have been copied to another machine.
+    // The id includes the host name, because the store may have been copied to another machine.
     let suffix = format!("@{}", host_name().replace(' ', "-"));
     if known.ends_with(&suffix) {
         return known;
@@ -236,10 +244,11 @@ fn lasting_id(part: &Path) -> String {
     id
 }
 
-/// Returns the first numbered directory in the store that no other worker uses, with the lock on it.
+/// Returns the first numbered directory in the store that no other worker uses, with the lock on
+/// it.
 async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
     let mut number = 0_u32;
-    let until = Instant::now() + LOCK_PATIENCE;
+    let until = Instant::now() + LOCK_TIMEOUT;
     loop {
         let part = std::path::absolute(store)?.join(number.to_string());
         DirBuilder::new()
@@ -260,7 +269,8 @@ async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
     }
 }
 
-/// Workers rarely live until the handler's own sweep. The time of the lock file is that of the last one.
+/// Whether to sweep the store at startup, since workers rarely live until the handler's periodic
+/// sweep. The lock file's modification time records the last sweep.
 fn is_sweep_due(lock: &File) -> bool {
     let age = lock
         .metadata()
@@ -270,7 +280,7 @@ fn is_sweep_due(lock: &File) -> bool {
     age.is_none_or(|age| age > SWEEP_EVERY) && lock.set_modified(SystemTime::now()).is_ok()
 }
 
-/// The handler, and what its links need.
+/// The Work handler, and the settings for its links.
 struct WorkPort {
     handler: Addr<WorkHandler>,
     link: Rc<link::Settings>,
@@ -324,7 +334,7 @@ impl WorkPort {
             RunnerAt::Stdio => ("standard input".into(), stdio()),
             RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
             RunnerAt::Address(joining) => {
-                let id = joining.id.clone().unwrap_or_else(|| lasting_id(part));
+                let id = joining.id.clone().unwrap_or_else(|| persistent_id(part));
                 return joining.serve(&id, self).await;
             }
         };
@@ -344,13 +354,13 @@ impl WorkPort {
         Ok(())
     }
 
-    /// Serves one link until it ends. Returns how it has ended, if that is known.
+    /// Serves one link until it closes. Returns how it closed, if known.
     async fn serve(&mut self, stream: Box<dyn ByteStream>) -> Result<Option<End>, WorkerError> {
         self.links += 1;
         let owner = self.handler.clone().recipient();
         match Link::<WorkMessage>::run_over(self.links, stream, Rc::clone(&self.link), owner).await
         {
-            Some(End::Closed(reason @ (Farewell::Unfit(_) | Farewell::StoreUnusable(_)))) => {
+            Some(End::Closed(reason @ (CloseReason::Unfit(_) | CloseReason::StoreUnusable(_)))) => {
                 Err(WorkerError::Unfit(reason))
             }
             end => Ok(end),
@@ -364,7 +374,8 @@ fn has_left(error: &io::Error) -> bool {
     matches!(error.kind(), UnexpectedEof | BrokenPipe | ConnectionReset)
 }
 
-/// The originals stay open, so the runner sees the end of the stream only when the worker has cleaned up and exited.
+/// Duplicates standard input and output. The originals stay open, so the runner sees EOF only once
+/// the worker has cleaned up and exited.
 fn stdio() -> io::Result<Box<dyn ByteStream>> {
     let [input, output] = [
         io::stdin().as_fd().try_clone_to_owned()?,
@@ -372,7 +383,7 @@ fn stdio() -> io::Result<Box<dyn ByteStream>> {
     ];
     rustix::io::ioctl_fionbio(&input, true)?;
     rustix::io::ioctl_fionbio(&output, true)?;
-    // Unchecked, because sshd may pass sockets.
+    // Skip the check that these are pipes, because sshd may pass sockets.
     let pipes = pipe::Receiver::from_owned_fd_unchecked(input).and_then(|input| {
         Ok(Duplex::new(
             input,

@@ -1,4 +1,4 @@
-//! Runs a failed test on an earlier build of the engine, to tell whether the failure is new.
+//! Runs a failed test on an earlier build of the engine to determine whether the failure is new.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -17,16 +17,18 @@ use crate::executor::BaselineCheck;
 /// The file name that stands for the built-in shell in [`Baseline::engine`].
 pub const BUILTIN_ENGINE: &str = "";
 
-/// Runs the test of an attempt again, with its own program or with the baseline's.
+/// Reruns an attempt's test, with either the original program or the baseline's.
 pub(super) trait Rerun {
-    /// Runs a case once; `None` if the run is being stopped. An error means that the case did not start.
+    /// Runs a case once. Returns `None` if the run is being stopped, or an error if the case failed
+    /// to start.
     fn run(&mut self, case: &TestCase) -> Result<Option<JudgedRun>, Box<dyn Error>>;
 
-    /// Runs a case that has crashed in a debugger, if stacks are taken and a debugger could say more.
+    /// Reruns a crashed case in a debugger, if stacks are enabled and a debugger could add
+    /// information.
     fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks>;
 }
 
-/// The number of passing tests on which the baseline may still be tried.
+/// The number of baseline checks remaining. Each check runs one passing test on the baseline.
 #[derive(Debug)]
 pub(super) struct CheckBudget(AtomicU32);
 
@@ -37,7 +39,7 @@ impl Default for CheckBudget {
 }
 
 impl CheckBudget {
-    /// Takes one trial. Returns false if none is left.
+    /// Claims one check. Returns false if none are left.
     fn claim(&self) -> bool {
         let one_less = |left: u32| left.checked_sub(1);
         self.0
@@ -46,7 +48,7 @@ impl CheckBudget {
     }
 }
 
-/// Returns the test with the baseline's program in place of its own.
+/// Returns the test with its program replaced by the baseline's.
 fn on_baseline(baseline: &Baseline, case: &TestCase) -> TestCase {
     let own = match &case.program {
         Program::Shell(path) => path.relative(),
@@ -72,20 +74,22 @@ pub(super) fn program_path(case: &TestCase, root: &Path) -> Option<PathBuf> {
     }
 }
 
-/// Returns the file of a test's program, if it exists.
+/// Returns the resolved path of a test's program, if the file exists.
 fn program_file(case: &TestCase, root: &Path) -> Option<PathBuf> {
     let file = program_path(case, root)?.real_path().ok()?;
     file.is_file().then_some(file)
 }
 
-/// Returns the test on the baseline, if that has a program for it. A wrapper, or a wrong baseline, has the test's own.
+/// Returns the baseline version of the test, if the baseline has a distinct program for it. With a
+/// wrapper or a misconfigured baseline, both programs may resolve to the same file.
 fn counterpart(baseline: &Baseline, root: &Path, case: &TestCase) -> Option<TestCase> {
     let old = on_baseline(baseline, case);
     let file = program_file(&old, root)?;
     (Some(file) != program_file(case, root)).then_some(old)
 }
 
-/// Runs a test that has just passed on the baseline, if that has yet to show that it can pass one.
+/// Runs a test that just passed on the baseline too, unless the baseline has already been shown to
+/// pass a test.
 pub(super) fn try_on(
     baseline: &Baseline,
     budget: &CheckBudget,
@@ -105,9 +109,9 @@ pub(super) fn try_on(
             budget.0.store(0, Ordering::Relaxed);
             return Some(BaselineCheck::Passed);
         }
-        Ok(Some(run)) if run.judgement.outcome != Outcome::Skip => last_words(&run),
+        Ok(Some(run)) if run.judgement.outcome != Outcome::Skip => describe_failure(&run),
         Err(error) => error.to_string(),
-        // A run that was stopped or has skipped itself says nothing, so another test takes its place.
+        // A stopped or self-skipped run is inconclusive, so refund the check for another test.
         Ok(_) => {
             budget.0.fetch_add(1, Ordering::Relaxed);
             return None;
@@ -117,8 +121,9 @@ pub(super) fn try_on(
     Some(BaselineCheck::Failed(format!("{}: {why}", case.name)))
 }
 
-/// Returns the reason of a failure with the last line of standard error, where a broken engine says what it lacks.
-fn last_words(run: &JudgedRun) -> String {
+/// Returns the failure reason plus the last line of stderr, where a broken engine reports what it
+/// is missing.
+fn describe_failure(run: &JudgedRun) -> String {
     let why = run.judgement.why.clone().unwrap_or_default();
     match run.output.stderr.text().trim().lines().last() {
         Some(line) if !why.contains(line) => format!("{why}: {line}"),
@@ -126,8 +131,8 @@ fn last_words(run: &JudgedRun) -> String {
     }
 }
 
-/// Compares `failure`, the run in which a test has just failed; `None` if the run is stopped meanwhile. If stacks are
-/// needed for that, `failure` gets its own.
+/// Compares `failure`, the test's failed run, with the baseline. Returns `None` if the run is
+/// stopped in the meantime. If the comparison needs stacks, they are added to `failure`.
 pub(super) fn compare(
     baseline: &Baseline,
     root: &Path,
@@ -138,8 +143,8 @@ pub(super) fn compare(
     let Some(old) = counterpart(baseline, root, case) else {
         return Some(Comparison::NotStarted);
     };
-    // A flaky test may fail here and pass there by chance, so a failure is new only if it holds
-    // when both engines get further turns.
+    // A flaky test may fail here and pass on the baseline by chance, so a failure is only new if
+    // the difference persists when both engines are retried.
     for _ in 0..2 {
         let mut there = match rerun.run(&old) {
             Ok(there) => there?,
@@ -148,7 +153,7 @@ pub(super) fn compare(
                 return Some(Comparison::NotStarted);
             }
         };
-        if there.output.shows_no_start() {
+        if there.output.failed_to_start() {
             return Some(Comparison::NotStarted);
         }
         match likeness(root, [(case, failure), (&old, &mut there)], rerun) {
@@ -156,7 +161,7 @@ pub(super) fn compare(
             Likeness::Unknown => return Some(Comparison::Unknown),
             Likeness::Different => {}
         }
-        // Each further turn of a hang would cost its whole time limit.
+        // Each retry of a hang would cost the full timeout.
         if failure.judgement.outcome == Outcome::Timeout {
             break;
         }
@@ -171,13 +176,14 @@ pub(super) fn compare(
     Some(Comparison::New)
 }
 
-/// Compares the runs of a test on two engines. Crashes that cannot be told apart as they are get their stacks.
+/// Compares a test's runs on two engines, collecting stacks for crashes that cannot be told apart
+/// without them.
 fn likeness(
     root: &Path,
     mut runs: [(&TestCase, &mut JudgedRun); 2],
     rerun: &mut impl Rerun,
 ) -> Likeness {
-    // A program may name itself by the path with which it was started, or by that of its file.
+    // A program may print either the path it was started with or its resolved path, so mask both.
     let mut engines = Vec::new();
     for (case, _) in &runs {
         engines.extend(program_path(case, root));
@@ -327,7 +333,7 @@ mod tests {
         for (exits, baseline_checks) in [(&[FAIL, PASS, PASS][..], 2), (&[FAIL; 9], 5)] {
             let budget = CheckBudget::default();
             let root = Path::new("/r");
-            // A trial that is stopped does not count.
+            // A baseline check that is stopped does not use up the budget.
             let stopped = &mut Script::new(&[], &[]);
             assert_eq!(try_on(&baseline, &budget, root, &case, stopped), None);
 

@@ -1,4 +1,4 @@
-//! Gives the output of a client's tests the client's paths instead of this machine's.
+//! Rewrites this machine's paths to the client's in the output of a client's tests.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -7,17 +7,19 @@ use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{Captured, Output};
 use serde::{Deserialize, Serialize};
 
-/// The client's names for directories of this machine. They replace the local ones in the output, before it is judged.
+/// Maps directories on this machine to the client's paths. The mapping is applied to test output
+/// before it is judged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientPaths {
-    /// Texts to replace in the output of tests, with their replacements; empty texts are skipped. Where two match at
-    /// the same place, the first in the list is used.
+    /// Pairs of a string to find in test output and its replacement. Empty search strings are
+    /// skipped. If two match at the same position, the first in the list wins.
     pub rewrite: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 impl ClientPaths {
-    /// Returns the client's names for a tree at `root` and for the directory `tmp`. Directories that are in the tree here
-    /// but elsewhere on the client's machine come first, because they are below it.
+    /// Creates the mapping for a tree at `root` and the temporary directory `tmp`. Directories that
+    /// are inside the tree here but outside it on the client are listed first, because `root` is a
+    /// prefix of their paths.
     pub fn new(root: &Path, tmp: &Path, client_root: &str, elsewhere: &[Elsewhere]) -> Self {
         let pair =
             |path: &Path, name: &str| (path.as_os_str().as_encoded_bytes().to_vec(), name.into());
@@ -31,7 +33,7 @@ impl ClientPaths {
         }
     }
 
-    /// Replaces local paths in a text about a test with the client's.
+    /// Replaces local paths in a message about a test with the client's.
     pub fn rewrite_text(&self, text: String) -> String {
         match self.replaced(text.as_bytes(), text.len()) {
             (Cow::Borrowed(_), _) => text,
@@ -62,10 +64,11 @@ impl ClientPaths {
         };
     }
 
-    /// Replaces the paths that begin before `until`. Returns the text up to the end of the last one, at least up to
-    /// `until`, and where that is in `bytes`.
+    /// Replaces the paths that start before `until`. Returns the rewritten input up to `until` or
+    /// the end of the last match, whichever is later, and that offset in `bytes`.
     fn replaced<'a>(&self, bytes: &'a [u8], until: usize) -> (Cow<'a, [u8]>, usize) {
-        // Each text is searched for in one pass: a server of `--remote` chooses both the paths and the output.
+        // Scan the input only once per search string. A `--remote` server controls both the paths
+        // and the output, so it could exploit a quadratic search.
         let mut searches: Vec<_> = self
             .rewrite
             .iter()
@@ -108,11 +111,11 @@ impl ClientPaths {
     }
 }
 
-/// Replaces local paths in a stream that comes in pieces.
+/// Replaces local paths in a stream that arrives in chunks.
 pub(super) struct Rewriter<'s> {
-    /// `None` for this machine's own tests.
+    /// `None` for tests of a local run.
     client: Option<&'s ClientPaths>,
-    /// The end of the last piece, in which a path may begin.
+    /// The tail of the last chunk, held back because a path may start in it.
     held: Vec<u8>,
 }
 
@@ -124,7 +127,7 @@ impl<'s> Rewriter<'s> {
         }
     }
 
-    /// Takes the next piece, and gives what can be decided to `reader`.
+    /// Consumes the next chunk, and passes everything that is fully rewritten to `reader`.
     pub(super) fn read(&mut self, piece: &[u8], reader: impl FnOnce(&[u8])) {
         let Some(client) = self.client else {
             reader(piece);
@@ -145,7 +148,7 @@ impl<'s> Rewriter<'s> {
         self.held.drain(..end);
     }
 
-    /// Gives the rest to `reader`, if there is one.
+    /// Flushes any held-back bytes to `reader`.
     pub(super) fn finish(self, reader: impl FnOnce(&[u8])) {
         if let Some(client) = self.client
             && !self.held.is_empty()
@@ -198,7 +201,8 @@ mod tests {
         );
     }
 
-    /// After each match, the other paths were searched for in all the rest. This would have taken hours.
+    /// After each match, the other paths were searched for in all the rest. This would have taken
+    /// hours.
     #[test]
     fn an_output_that_has_nothing_but_paths_is_read_once() {
         let root = "/a".repeat(1000) + "/tree";
@@ -206,7 +210,8 @@ mod tests {
         assert!(client.rewrite_text("/a".repeat(500_000)) == "$TMPDIR".repeat(500_000));
     }
 
-    /// A missing expected file was reported with its path on the peer, so reports differed from those of a local run.
+    /// A missing expected file was reported with its path on the peer, so reports differed from
+    /// those of a local run.
     #[test]
     fn reasons_name_the_clients_paths() {
         let reason = "cannot read the expected output /w/root/a.out: gone".to_owned();

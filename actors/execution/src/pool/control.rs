@@ -22,12 +22,12 @@ use super::services::Services;
 use super::stacks::StackBudget;
 use crate::executor::{LeaseId, LeaseResult};
 
-/// Amends the result of a test that has just ended. It may block.
+/// A callback that can amend the result of a test that just finished. It may block.
 pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
 
 /// The settings that all tests of a run share on this machine.
 pub struct Setup {
-    /// The run's identity, for the marker of its processes.
+    /// The run's ID, used in the marker of its processes.
     pub run: RunId,
     /// The directory and environment that commands run in.
     pub launcher: Launcher,
@@ -35,27 +35,27 @@ pub struct Setup {
     pub builtin: Vec<OsString>,
     /// How the run executes its tests.
     pub exec: ExecSettings,
-    /// Ends orphaned grandchildren, on systems that allow it.
+    /// Kills orphaned grandchildren, on systems that support it.
     pub orphans: Option<Orphans>,
-    /// The directory of files that are put together for tests; created for the first such file.
+    /// The directory for files generated for tests. Created on first use.
     pub scratch: PathBuf,
-    /// The client's paths, if the tests are from another machine. A program that this machine lacks is then
-    /// [`ExecutorError`](LeaseResult::ExecutorError), not a failure.
+    /// The client's paths, if the tests come from another machine. A program missing on this
+    /// machine is then an [`ExecutorError`](LeaseResult::ExecutorError) rather than a failure.
     pub client: Option<ClientPaths>,
-    /// Gets the reason why an engine cannot run any test. The run should end then.
+    /// Called with the reason if an engine cannot run any test. The run should then stop.
     pub smoke_test_failed: Arc<dyn Fn(String) + Send + Sync>,
-    /// Shows what tests print at once.
+    /// Displays test output live.
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// The permits from this machine's daemon, if tests need them.
     pub permits: Option<Arc<Permits>>,
-    /// Whether serial tests get network namespaces of their own.
+    /// Whether serial tests run in private network namespaces.
     pub isolates_serial: bool,
-    /// Sees each result before it is sent.
+    /// Called on each result before it is sent.
     pub review: Option<Review>,
 }
 
 impl Setup {
-    /// Creates the setup of a new run with the default settings, which nobody watches.
+    /// Creates the setup for a new run, with default settings and no observers.
     pub fn new(launcher: Launcher, scratch: PathBuf) -> Self {
         Self {
             run: RunId::random(),
@@ -74,10 +74,11 @@ impl Setup {
     }
 }
 
-/// Shared state of a pool's threads, and the means to stop them from any thread, even after the pool's actor has ended.
+/// The shared state of a pool's threads. Can stop them from any thread, even after the pool's actor
+/// has stopped.
 pub struct Control {
     pub(super) setup: Setup,
-    /// The trials of the run's engines.
+    /// The smoke tests of the run's engines.
     pub(super) smoke_tests: SmokeTests,
     /// The setup commands of the run's tests.
     pub(super) setups: Setups,
@@ -94,37 +95,37 @@ pub struct Control {
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
     idle: Condvar,
-    /// Tells that leases were queued.
+    /// Signalled when leases are enqueued.
     arrival: Condvar,
 }
 
 #[derive(Default)]
 struct ControlState {
-    /// The leases that no thread has taken, in the order in which they start. Withdrawn ones are among them, because each
-    /// is answered.
+    /// The leases that no thread has taken yet, in start order. Includes withdrawn leases, because
+    /// every lease must be answered.
     waiting: VecDeque<QueuedTest>,
-    /// Leases that no thread has begun and that are not withdrawn.
+    /// Leases that have neither started nor been withdrawn.
     queued: BTreeSet<LeaseId>,
-    /// Leases that a thread has begun and not ended.
+    /// Leases that have started but not finished.
     running: BTreeSet<LeaseId>,
     /// The number of threads that have taken a slot.
     taken_slots: usize,
-    /// The stage of a stop of the whole pool; from then on no lease is begun.
+    /// How far a pool-wide stop has escalated. Once stopping, no new lease starts.
     stopped: StopStage,
 }
 
 impl Control {
-    /// Creates the control of a pool with this number of threads.
+    /// Creates the shared state for a pool with this many threads.
     ///
     /// # Errors
-    /// No descriptors are left.
+    /// Fails if the process is out of file descriptors.
     pub fn new(threads: NonZeroUsize, setup: Setup) -> io::Result<Self> {
         let switch = |_| Ok(StopSwitch::new()?.viewed_by(setup.viewer.clone()));
         let switches = (0..threads.get()).map(switch).collect::<io::Result<_>>()?;
         let report = Arc::clone(&setup.smoke_test_failed);
         Ok(Self {
             smoke_tests: SmokeTests::new(setup.exec.smoke_tests.clone(), move |reason| {
-                report(reason)
+                report(reason);
             }),
             stacks: StackBudget::new(setup.exec.stacks),
             baseline_checks: CheckBudget::default(),
@@ -141,19 +142,20 @@ impl Control {
         })
     }
 
-    /// Gives the calling thread the number of its slot.
+    /// Assigns the next slot number to the calling thread.
     pub(super) fn next_slot(&self) -> usize {
         let mut state = self.state();
         state.taken_slots += 1;
         state.taken_slots - 1
     }
 
-    /// Returns the switch of a slot.
+    /// Returns a slot's stop switch.
     pub(super) fn switch(&self, slot: usize) -> Option<&StopSwitch> {
         self.switches.get(slot)
     }
 
-    /// Queues leases for the threads: the urgent ones behind those that are urgent too, the others at the end.
+    /// Enqueues leases. Urgent ones go ahead of all non-urgent ones; otherwise the order is first
+    /// in, first out.
     pub(super) fn enqueue(&self, tests: impl IntoIterator<Item = QueuedTest>) {
         let mut state = self.state();
         for test in tests {
@@ -171,11 +173,11 @@ impl Control {
         self.arrival.notify_all();
     }
 
-    /// Blocks until a lease waits for a thread, for at most `patience`; returns whether one does.
-    pub(super) fn await_lease(&self, patience: Duration) -> bool {
+    /// Blocks for up to `timeout` until a lease is queued. Returns whether there is a queued lease.
+    pub(super) fn await_lease(&self, timeout: Duration) -> bool {
         let waited = self
             .arrival
-            .wait_timeout_while(self.state(), patience, |state| state.queued.is_empty());
+            .wait_timeout_while(self.state(), timeout, |state| state.queued.is_empty());
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         !state.queued.is_empty()
     }
@@ -185,9 +187,11 @@ impl Control {
         self.state().waiting.pop_front()
     }
 
-    /// Begins this lease on the calling thread; false if it has been withdrawn or the pool is being stopped.
+    /// Marks the lease as running on the calling thread. Returns false if it was withdrawn or the
+    /// pool is stopping.
     pub(super) fn begin(&self, lease: LeaseId, switch: &StopSwitch) -> bool {
-        // The switch first: a withdrawal that no longer finds the lease queued then finds it there.
+        // Register with the switch first, so that a concurrent withdrawal finds the lease either in
+        // the queue or on the switch.
         let stage = switch.begin(lease);
         let mut state = self.state();
         let wanted = state.queued.remove(&lease)
@@ -201,12 +205,13 @@ impl Control {
         wanted
     }
 
-    /// Ends this lease on the calling thread.
+    /// Marks the calling thread's lease as finished, and kills its orphans.
     pub(super) fn end(&self, lease: LeaseId, switch: &StopSwitch) {
         switch.end();
         let mut state = self.state();
         state.running.remove(&lease);
-        // A notification costs a system call even if nothing waits for it.
+        // Only notify when the pool becomes idle, since a notification costs a system call even if
+        // no thread is waiting.
         if state.running.is_empty() {
             self.idle.notify_all();
         }
@@ -216,7 +221,7 @@ impl Control {
         }
     }
 
-    /// Withdraws leases: queued ones will not be begun, running ones are ended.
+    /// Withdraws leases: queued ones never start, and running ones are stopped.
     pub fn withdraw(&self, leases: &[LeaseId]) {
         for &lease in leases {
             let queued = self.state().queued.remove(&lease);
@@ -226,7 +231,8 @@ impl Control {
         }
     }
 
-    /// Removes the leases that no thread has taken, and returns them in order. The pool does not answer them.
+    /// Removes the leases that no thread has taken, and returns them in order. The pool does not
+    /// answer them.
     pub fn reclaim(&self) -> Vec<LeaseId> {
         let mut state = self.state();
         let leases: Vec<_> = state.waiting.drain(..).map(|test| test.lease).collect();
@@ -236,7 +242,7 @@ impl Control {
         leases
     }
 
-    /// Ends all running tests; no more are begun.
+    /// Stops all running tests and prevents new ones from starting.
     pub fn stop(&self, kill: bool) {
         let stage = if kill {
             StopStage::Kill
@@ -251,17 +257,18 @@ impl Control {
         }
     }
 
-    /// Stops all running tests and their clocks until the returned values are dropped. Meanwhile no process is started.
-    /// A process that has left its test's group runs on.
+    /// Suspends all running tests and their timeouts until the returned guards are dropped. No
+    /// process starts in the meantime. A process that has left its test's process group keeps
+    /// running.
     pub fn pause(&self) -> Vec<PausedProcess<'_>> {
         self.switches.iter().map(StopSwitch::pause).collect()
     }
 
-    /// Returns the last part of what each thread's test has printed so far. The test may have ended meanwhile.
+    /// Returns the tail of each thread's current test output. The test may have finished since.
     pub fn outputs(&self) -> Vec<(CaseId, Vec<u8>)> {
         self.switches
             .iter()
-            .filter_map(|switch| switch.output.look())
+            .filter_map(|switch| switch.output.latest_tail())
             .collect()
     }
 
@@ -270,23 +277,23 @@ impl Control {
         self.state().running.len()
     }
 
-    /// Blocks until no test is running, for at most `patience`; returns whether none is.
-    pub fn await_idle(&self, patience: Duration) -> bool {
+    /// Blocks for up to `timeout` until no test is running. Returns whether the pool is idle.
+    pub fn await_idle(&self, timeout: Duration) -> bool {
         let waited = self
             .idle
-            .wait_timeout_while(self.state(), patience, |state| !state.running.is_empty());
+            .wait_timeout_while(self.state(), timeout, |state| !state.running.is_empty());
         let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         state.running.is_empty()
     }
 
-    /// Ends resident processes, and those that outlived their tests. Must be called when no test is running. Returns
-    /// whether nothing is left.
+    /// Kills persistent processes and any processes that outlived their tests. No test may be
+    /// running. Returns whether all of them are gone.
     pub fn end_orphans(&self) -> bool {
         self.end_persistent_processes();
         self.setup.orphans.as_ref().is_none_or(Orphans::end_all)
     }
 
-    /// Ends the services, and the fork servers and warm engines that run no test.
+    /// Kills the services, and all idle fork servers and warm engines.
     pub fn end_persistent_processes(&self) {
         self.services.end();
         self.servers.end();
@@ -298,35 +305,35 @@ impl Control {
     }
 }
 
-/// A lease that waits for a thread.
+/// A lease waiting for a thread.
 pub struct QueuedTest {
-    /// The lease's number.
+    /// The lease's ID.
     pub lease: LeaseId,
     /// The lease's test.
     pub test: LeasedTest,
-    /// True if it starts before those that are not urgent: other tests wait for its end.
+    /// Whether other tests are blocked on this one. If so, it starts before non-urgent leases.
     pub urgent: bool,
-    /// As [`Lease::alone`](crate::executor::Lease::alone).
+    /// See [`Lease::alone`](crate::executor::Lease::alone).
     pub alone: bool,
 }
 
 /// The test of a lease.
 pub enum LeasedTest {
-    /// The case is made on the thread that runs the test.
+    /// The case is built on the thread that runs the test.
     Id {
-        /// The test's number in its run.
+        /// Identifies the test within its run.
         id: CaseId,
-        /// The number of the attempt, from 1.
+        /// The attempt number, starting at 1.
         attempt: u32,
-        /// Makes the case.
+        /// Builds the case.
         cases: Arc<dyn Cases>,
     },
-    /// The case came with the lease.
+    /// The case was sent with the lease.
     Case(Box<TestCase>),
 }
 
 impl LeasedTest {
-    /// Returns the case, which may read files.
+    /// Returns the case. Building it may read files.
     pub(super) fn into_case(self) -> Result<TestCase, Box<Unrunnable>> {
         match self {
             Self::Id { id, attempt, cases } => Ok(TestCase {
@@ -337,8 +344,8 @@ impl LeasedTest {
         }
     }
 
-    /// Returns a number that names the test when nothing else is known: the lease's number if the case came with its
-    /// lease.
+    /// Returns an ID that identifies the test when nothing else is known. If the case was sent with
+    /// the lease, this is the lease's number.
     pub(super) fn id(&self, lease: LeaseId) -> CaseId {
         match self {
             Self::Id { id, .. } => *id,

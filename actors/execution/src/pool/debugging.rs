@@ -1,4 +1,5 @@
-//! Runs one test in a debugger (`--debugger`): with the terminal, without a time limit and without a verdict.
+//! Runs one test in a debugger (`--debugger`), attached to the terminal, with no timeout and no
+//! verdict.
 
 use std::ffi::OsString;
 use std::io;
@@ -10,41 +11,43 @@ use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{Launch, Launcher, ProcessError, RunId, scratch};
 use flotilla_os::terminal::TypedKeys;
 
-use super::launch::{Site, TestLaunch};
+use super::launch::{LaunchSite, TestLaunch};
 use super::scratch_dir::{ScratchDir, ScratchError};
 use crate::executor::LeaseId;
 
 /// Why a test cannot run in a debugger.
 #[derive(Debug, thiserror::Error)]
 pub enum DebuggingError {
-    /// The file that the test runs cannot be put together.
-    #[error("cannot put the test together: {0}")]
+    /// The test's generated file cannot be assembled.
+    #[error("cannot assemble the test: {0}")]
     Compiled(#[from] ScratchError),
-    /// The test has an input, which the debugger would take for its own commands.
-    #[error("the test reads {0} as its input, and the debugger needs that for its commands")]
+    /// The test reads standard input, which the debugger would consume as commands.
+    #[error("the test reads {0} from stdin, which the debugger needs for its commands")]
     Input(String),
-    /// The test needs a service, which only a run starts.
+    /// The test needs a service, and services are only started in a normal run.
     #[error(
-        "the test needs a service, which only a run starts; put the debugger into --command-prefix"
+        "the test needs a service, which --debugger does not start\nhelp: pass the debugger to --command-prefix instead"
     )]
     Service,
-    /// The setup command of the test fails.
+    /// The test's setup command failed.
     #[error("the setup command failed: {0}")]
     Setup(ExitStatus),
-    /// The setup command or the debugger does not start.
+    /// The setup command or the debugger failed to start.
     #[error(transparent)]
     Start(#[from] ProcessError),
-    /// The debugger cannot be waited for.
+    /// Waiting for the debugger failed.
     #[error("cannot wait for the debugger: {0}")]
     Wait(io::Error),
 }
 
-/// Runs the setup command of a test, if it has one, and then the words `debugger`, followed by the command of the test, to
-/// the end. `builtin` is the command of the built-in shell, `reaper` that of the [reaper](flotilla_os::process::reaper), which
-/// ends what the debugger leaves behind.
+/// Runs the test's setup command, if any, then runs the test's command prefixed with `debugger` and
+/// waits for it to exit. `builtin` is the command of the built-in shell. `reaper` is the command of
+/// the [reaper](flotilla_os::process::reaper), which kills any processes that the debugger leaves
+/// behind.
 ///
-/// The debugger shares this process's standard streams and process group. So it is in the foreground if this process is,
-/// and Ctrl-Z stops both. Ctrl-C is for the debugger: it does not end this process, from now on.
+/// The debugger shares this process's standard streams and process group, so it is in the
+/// foreground if this process is, and Ctrl-Z suspends both. From this call on, Ctrl-C goes to the
+/// debugger and no longer terminates this process.
 ///
 /// # Errors
 /// [`DebuggingError`]
@@ -65,12 +68,12 @@ pub fn debug(
         return Err(DebuggingError::Service);
     }
     let run = RunId::random();
-    // Without a reaper, only a debugger that leaves processes behind is a nuisance.
+    // Best-effort: a missing reaper only matters if the debugger leaves processes behind.
     let _guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     case.prefix.splice(..0, debugger.iter().cloned());
-    // The debugger keeps the terminal, and the limits of this process.
+    // The debugger inherits the terminal and this process's resource limits.
     if let Some(process) = &mut case.process {
         process.streams = Streams::Pipes;
         process.input = None;
@@ -91,7 +94,7 @@ pub fn debug(
             return Err(DebuggingError::Setup(status));
         }
     }
-    let site = Site {
+    let site = LaunchSite {
         launcher,
         builtin,
         lease: LeaseId(0),

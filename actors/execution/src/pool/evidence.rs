@@ -1,5 +1,6 @@
-//! What explains the outcome of a test, wherever its process has run: the difference from the expected
-//! output, the tree's own names for the lines of a file that was put together, and a lack of memory.
+//! Gathers the evidence that explains a test's outcome, wherever its process ran: the diff against
+//! the expected output, the original source locations for lines of a generated file, and
+//! out-of-memory kills.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
@@ -23,10 +24,10 @@ use super::baseline::program_path;
 use super::client_paths::ClientPaths;
 use super::scratch_dir::read_tree_file;
 
-/// The number of lines before and after a failing one that reports show.
+/// The number of context lines that reports show before and after a failing line.
 const EXCERPT_CONTEXT: usize = 4;
 
-/// What turns a judged output into the result that reports show.
+/// The context needed to turn a judged output into the result shown in reports.
 pub struct RunEvidence<'a> {
     /// The test.
     pub case: &'a TestCase,
@@ -34,17 +35,19 @@ pub struct RunEvidence<'a> {
     pub expected: Option<&'a [u8]>,
     /// The root of the tree on this machine.
     pub root: &'a ReadRoot,
-    /// The path of the file that was made for the test.
+    /// The path of the test's generated file.
     pub compiled: Option<&'a Path>,
-    /// The paths of the client, if the tree is a client's. The output has them already.
+    /// The client's paths, if the tree belongs to a client. The output has already been rewritten
+    /// to use them.
     pub client: Option<&'a ClientPaths>,
     /// The number of bytes to keep of each stream.
     pub cap: usize,
 }
 
 impl RunEvidence<'_> {
-    /// Names the origins of made files in the output, adds the difference from the expected output and the reason of
-    /// a failure, and cuts the output. A known failure gets these too, for `--show-known`.
+    /// Maps locations in generated files back to their sources, adds the diff against the expected
+    /// output and the failure reason, and truncates the output. Known failures are processed too,
+    /// for `--show-known`.
     pub fn complete(&self, mut output: Output, mut judgement: Judgement) -> JudgedRun {
         let Self {
             case,
@@ -56,7 +59,7 @@ impl RunEvidence<'_> {
         } = *self;
         flotilla_judge::remove_reports(&case.judge, &mut output);
         if let (Some(recipe), Some(compiled)) = (&case.recipe, compiled) {
-            name_origins(&mut output, &mut judgement, recipe, compiled, root, client);
+            map_to_source_locations(&mut output, &mut judgement, recipe, compiled, root, client);
         }
         if let Some(why) = &mut judgement.why {
             *why = without_scratch_paths(why).into_owned();
@@ -65,7 +68,7 @@ impl RunEvidence<'_> {
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
         if is_failure && let Some(why) = &judgement.why {
             let reason = match &output.subtests {
-                // The subtests say better than the output why their file fails.
+                // Subtest results explain a file's failure better than its raw output does.
                 Some(subtests) if judgement.outcome == Outcome::Fail => Reason {
                     place: self.place_of_first(subtests),
                     message: why.clone(),
@@ -76,7 +79,7 @@ impl RunEvidence<'_> {
             judgement.why = Some(reason.to_string());
         } else if judgement.outcome == Outcome::Pass
             && let Some(subtests) = &output.subtests
-            && let Some(failing) = subtests.with_known_failures()
+            && let Some(failing) = subtests.with_failures_as_unexpected()
         {
             self.add_source(
                 self.place_of_first(&failing).as_ref(),
@@ -94,13 +97,13 @@ impl RunEvidence<'_> {
         }
     }
 
-    /// Returns where the subtest that reports list first has failed.
+    /// Returns the location of the failing subtest that reports list first.
     fn place_of_first(&self, subtests: &Subtests) -> Option<SourceLine> {
         let unexpected = flotilla_judge::unexpected_subtests(subtests);
         unexpected.first()?.place(self.case)
     }
 
-    /// Adds the lines around the place of a failure to its output.
+    /// Attaches a source excerpt around the failure's location to the output.
     fn add_source(&self, place: Option<&SourceLine>, output: &mut Output, judgement: &Judgement) {
         if let Some(place) = place
             && let Some(file) = self.visible_file(place)
@@ -111,13 +114,15 @@ impl RunEvidence<'_> {
         }
     }
 
-    /// Returns the file of a place, if it is a visible file of the tree, or the test itself. The test has chosen the place,
-    /// and the lines end up in reports that may be published.
+    /// Returns the file of a location, but only if it is a non-hidden file in the tree or the test
+    /// itself. The test controls the location, and the excerpt ends up in reports that may be
+    /// published.
     fn visible_file(&self, place: &SourceLine) -> Option<PathBuf> {
-        // A link may lead anywhere, so the path of the file itself decides.
+        // A symlink may point anywhere, so check the resolved path.
         let file = self.root.join(&place.file).real_path().ok()?;
         let Ok(below_root) = file.strip_prefix(self.root.real_path().ok()?) else {
-            // The user has named a checkout of test262 outside the tree.
+            // The file is outside the tree, as with an external test262 checkout, so only show it
+            // if it is the test itself.
             let is_test = self.case.source_file().map(Path::new) == Some(&file);
             return is_test.then_some(file);
         };
@@ -125,7 +130,8 @@ impl RunEvidence<'_> {
         (!below_root.iter().any(is_hidden)).then(|| below_root.to_owned())
     }
 
-    /// Returns the time as of which the lines of a place are meant. Those of a crash are as old as the engine's build.
+    /// Returns the time at which the location's line numbers were valid. For a crash, that is when
+    /// the engine was built.
     fn time_of_source(
         &self,
         place: &SourceLine,
@@ -133,7 +139,8 @@ impl RunEvidence<'_> {
         judgement: &Judgement,
     ) -> Option<SystemTime> {
         let is_of_test = self.case.source_file() == Some(&place.file);
-        // The files of a client have the times at which they arrived.
+        // A client's files are stamped with the time at which they arrived, so the engine's
+        // modification time would not show when it was built.
         if judgement.outcome != Outcome::Crash || is_of_test || self.client.is_some() {
             return output.started;
         }
@@ -167,7 +174,8 @@ impl RunEvidence<'_> {
     }
 }
 
-/// Returns the lines around a line of a file. A file that has changed after `since` has other lines by now.
+/// Returns the lines around `line` of a file. Returns `None` if the file was modified after
+/// `since`, because its lines may have moved.
 fn excerpt(
     root: &ReadRoot,
     file: &Path,
@@ -183,7 +191,8 @@ fn excerpt(
     if since.is_some_and(|since| since < modified && modified < SystemTime::now()) {
         return None;
     }
-    // Some engines end a line at these too, so that their numbers may be other than ours.
+    // Some engines also treat these characters as line terminators, so their line numbers may
+    // differ from ours.
     let has_other_end = |text: &str| text.contains(['\r', '\u{2028}', '\u{2029}']);
     if source.lines().take(line).any(has_other_end) {
         return None;
@@ -208,8 +217,9 @@ fn difference(
     judgement: &Judgement,
     expected: Option<&[u8]>,
 ) -> Option<String> {
-    // V8 also shows a difference for a test that should fail and passed. Reporting a mismatch would be wrong there. A process
-    // that has crashed did not print everything.
+    // Only failures and unexpected timeouts have a diff. Unlike V8, show none for an unexpected
+    // pass, where reporting a mismatch would be wrong. A crash has none either, because its output
+    // is incomplete.
     let is_known_hang =
         judgement.outcome == Outcome::Timeout && case.expectation.allows(Outcome::Timeout);
     if is_known_hang || !matches!(judgement.outcome, Outcome::Fail | Outcome::Timeout) {
@@ -231,7 +241,7 @@ pub struct ExpectedFileError {
 }
 
 impl ExpectedFileError {
-    /// Whether the system is short of a resource. That says nothing about the file.
+    /// Whether the system ran out of a resource, in which case the file itself may be fine.
     pub(super) fn is_shortage(&self) -> bool {
         flotilla_os::is_shortage(&self.source)
     }
@@ -244,15 +254,15 @@ impl ExpectedFileError {
     }
 }
 
-/// Reads the expected file of a test from this machine's own tree, if the test has one. With
-/// `may_lack_it`, a missing file counts as an empty one.
+/// Reads a test's expected file, if it has one, from this machine's tree. With `allow_missing`, a
+/// missing file is treated as empty.
 ///
 /// # Errors
 /// The file cannot be read: see [`LeaseResult::from_run`](crate::executor::LeaseResult::from_run).
 pub fn expected_output(
     case: &TestCase,
     root: &ReadRoot,
-    may_lack_it: bool,
+    allow_missing: bool,
 ) -> Result<Option<Vec<u8>>, ExpectedFileError> {
     let Some(file) = &case.expected_file else {
         return Ok(None);
@@ -260,16 +270,17 @@ pub fn expected_output(
     let path = PathBuf::from(file.resolve(root));
     match read_tree_file(root, &path) {
         Ok(bytes) => Ok(Some(bytes)),
-        Err(error) if may_lack_it && error.kind() == io::ErrorKind::NotFound => {
+        Err(error) if allow_missing && error.kind() == io::ErrorKind::NotFound => {
             Ok(Some(Vec::new()))
         }
         Err(source) => Err(ExpectedFileError { path, source }),
     }
 }
 
-/// Replaces places such as `COMPILED:12` in the output, and in the judge's quotations of it, by the tree's own file and line.
-/// `compiled` is the path of the file that was put together; if there is a `client`, the output has its paths already.
-fn name_origins(
+/// Replaces locations such as `COMPILED:12` with the original file and line, both in the output and
+/// where the judge quotes it. `compiled` is the path of the generated file. If there is a `client`,
+/// the output already uses its paths.
+fn map_to_source_locations(
     output: &mut Output,
     judgement: &mut Judgement,
     recipe: &Recipe,
@@ -314,7 +325,7 @@ fn name_origins(
     }
 }
 
-/// Replaces each place in `NAME.js` and `NAME.harness.js` that `origin` knows.
+/// Replaces each location in `NAME.js` or `NAME.harness.js` that `origin` can resolve.
 fn renamed<'t>(
     text: &'t [u8],
     name: &[u8],
@@ -358,34 +369,36 @@ fn renamed<'t>(
     Cow::Owned(written)
 }
 
-/// The ends of a process that SIGKILL causes: its own, and that of a shell whose child got it.
+/// The exit statuses caused by SIGKILL: of the killed process itself, and of a shell whose child
+/// was killed.
 const KILLED: [Exit; 2] = [Exit::Signal(9), Exit::Code(128 + 9)];
 
-/// The kills by the kernel's OOM killer that were there at the start, or have explained a test since.
+/// The number of OOM kills accounted for: those that predate the run, plus those attributed to a
+/// test since.
 #[derive(Debug)]
 pub(super) struct OomKills(AtomicU64);
 
 impl OomKills {
-    /// Begins to count.
+    /// Starts from the kernel's current count.
     pub(super) fn from_now() -> Self {
         Self(oom_kills().unwrap_or(u64::MAX).into())
     }
 
-    /// Adds the lack of memory to the reason of a failure, if the OOM killer has struck. The kernel does not say whom it
-    /// has killed, but SIGKILL has few other senders.
+    /// Attributes a failure to running out of memory if there is an unaccounted OOM kill. The
+    /// kernel does not report which process it killed, but SIGKILL has few other sources.
     pub(super) fn explain(&self, output: &Output, judgement: &mut Judgement) {
         let is_killed = KILLED.contains(&output.exit)
             && !output.timed_out
             && judgement.outcome != Outcome::Pass;
         if is_killed && oom_kills().is_some_and(|kills| self.claim(kills)) {
             judgement.why = Some(format!(
-                "ended by {}: out of memory (the OOM killer has struck; try fewer tests at a time with -j)",
-                output.exit
+                "{}: out of memory (the OOM killer was triggered; try fewer tests at a time with -j)",
+                output.exit.description()
             ));
         }
     }
 
-    /// Takes one of the `kills` so far, unless each is accounted for.
+    /// Claims one of the `kills` so far. Returns false if all are accounted for.
     fn claim(&self, kills: u64) -> bool {
         let next = |known| (known < kills).then(|| known + 1);
         self.0

@@ -1,7 +1,7 @@
 //! The one place that turns a command and its [`ProcessSetup`] into a process on this machine.
 //!
-//! An attempt, its reruns for a diagnosis, `--debugger` and the wrapper of Remote Execution all start tests through
-//! [`TestLaunch`]. So a new field of [`ProcessSetup`] needs code here, and in no other executor.
+//! Attempts, diagnostic reruns, `--debugger` and the Remote Execution wrapper all start tests
+//! through [`TestLaunch`], so a new [`ProcessSetup`] field only needs to be implemented here.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,38 +16,38 @@ use flotilla_os::process::{Launch, Launcher, Limits, Orphans, ProcessError, Wiri
 use super::scratch_dir::{ScratchDir, ScratchError, read_tree_file};
 use crate::executor::LeaseId;
 
-/// Where a process is started, whichever test it runs.
-pub struct Site<'a> {
-    /// Has the root and the environment of the run.
+/// The context in which a process is started, independent of the test that it runs.
+pub struct LaunchSite<'a> {
+    /// Provides the run's root directory and environment.
     pub launcher: &'a Launcher,
     /// The command of the built-in shell. Its program also carries out the [steps](PrepareStep).
     pub builtin: &'a [OsString],
     /// The lease that the process belongs to.
     pub lease: LeaseId,
-    /// The value by which the processes of the lease are recognized.
+    /// The marker that identifies the lease's processes.
     pub marker: String,
-    /// Finds the processes that it leaves behind, if that is possible.
+    /// Tracks leftover processes, where supported.
     pub orphans: Option<&'a Orphans>,
-    /// The steps that come before those of the test, such as a network namespace.
+    /// Steps that run before the test's, such as entering a network namespace.
     pub steps: Vec<PrepareStep>,
 }
 
-/// All that one process of a test is started with.
+/// Everything needed to start one process of a test.
 pub struct TestLaunch<'a> {
-    site: Site<'a>,
+    site: LaunchSite<'a>,
     /// The whole command, with the program that carries out the steps.
     argv: Vec<OsString>,
-    /// The test's variables, with those that are supplied.
+    /// The test's environment variables, including those supplied by the executor.
     env: BTreeMap<String, String>,
     unset_env: Vec<String>,
-    /// The file that was made from the test's recipe.
+    /// The file generated from the test's recipe.
     pub(super) compiled: Option<PathBuf>,
     streams: Streams,
-    /// Where files for its output are created, if it gets files.
+    /// Where to create the output files, if output is redirected to files.
     output_file: PathBuf,
-    /// What is typed, if it gets a terminal.
+    /// The input to type, if the test runs in a terminal.
     typed: Vec<u8>,
-    /// The test's standard input, if it gets no terminal.
+    /// The test's standard input, if it does not run in a terminal.
     input: Option<PathBuf>,
     /// The test's working directory, if that is not the root.
     dir: Option<PathBuf>,
@@ -55,12 +55,12 @@ pub struct TestLaunch<'a> {
 }
 
 impl<'a> TestLaunch<'a> {
-    /// Prepares the process of a test, and puts its file together if it has a recipe.
+    /// Prepares a test's process, and generates its file if it has a recipe.
     ///
     /// # Errors
-    /// As for [`Self::new`], or the file cannot be made.
+    /// Fails like [`Self::new`], or if the file cannot be generated.
     pub(super) fn of_case(
-        site: Site<'a>,
+        site: LaunchSite<'a>,
         case: &TestCase,
         scratch_dir: &mut ScratchDir,
     ) -> Result<Self, ScratchError> {
@@ -83,7 +83,7 @@ impl<'a> TestLaunch<'a> {
     /// # Errors
     /// The test's directory cannot be created, or its input cannot be read.
     pub fn new(
-        mut site: Site<'a>,
+        mut site: LaunchSite<'a>,
         mut argv: Vec<OsString>,
         mut env: BTreeMap<String, String>,
         process: &ProcessSetup,
@@ -101,7 +101,7 @@ impl<'a> TestLaunch<'a> {
             let value = match supplied {
                 Supplied::LeaseNumber => site.lease.0.to_string(),
                 Supplied::SlotNumber => scratch_dir.slot().to_string(),
-                Supplied::Directory => scratch_dir.for_test()?.to_string_lossy().into_owned(),
+                Supplied::Directory => scratch_dir.dir_for_test()?.to_string_lossy().into_owned(),
             };
             env.insert(name.clone(), value);
         }
@@ -122,7 +122,7 @@ impl<'a> TestLaunch<'a> {
             new.dir = Some(scratch_dir.fresh()?.to_owned());
         }
         if process.streams == Streams::Files {
-            new.output_file = scratch_dir.own_file("output")?;
+            new.output_file = scratch_dir.slot_file("output")?;
         }
         if process.streams == Streams::Terminal
             && let Some(path) = new.input.take()
@@ -133,7 +133,7 @@ impl<'a> TestLaunch<'a> {
         Ok(new)
     }
 
-    /// Returns the process as a launcher takes it.
+    /// Returns the [`Launch`] to pass to a launcher.
     pub fn launch(&self) -> Launch<'_> {
         let site = &self.site;
         Launch {
@@ -150,7 +150,7 @@ impl<'a> TestLaunch<'a> {
         }
     }
 
-    /// Returns the limits of the process, with these values for the fields of the same names.
+    /// Returns the process's [`Limits`] with the given timeout, grace period and output cap.
     pub fn limits(&self, timeout: Duration, grace: Option<Duration>, cap: usize) -> Limits {
         Limits {
             timeout,
@@ -160,10 +160,10 @@ impl<'a> TestLaunch<'a> {
         }
     }
 
-    /// Checks that an output is the test's own result.
+    /// Checks that an output reflects the test rather than a launch problem.
     ///
     /// # Errors
-    /// The preparation of the process has failed, or a part of its output may be lost.
+    /// Fails if preparing the process failed, or if some of its output may have been lost.
     pub fn check(&self, output: &Output) -> Result<(), ProcessError> {
         if let Some(dir) = self.output_file.parent()
             && is_disk_full(dir)
@@ -182,7 +182,8 @@ impl<'a> TestLaunch<'a> {
     }
 }
 
-/// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is known.
+/// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is
+/// known.
 fn preparation_steps(
     process: &ProcessSetup,
     umask: Option<u32>,
@@ -194,7 +195,7 @@ fn preparation_steps(
             .umask
             .filter(|wanted| Some(*wanted) != umask)
             .map(PrepareStep::Umask),
-        // Last: the steps themselves may need more.
+        // Must be last, because the other steps may need more address space than the limit allows.
         process.address_space.map(PrepareStep::AddressSpace),
     ];
     steps.into_iter().flatten()

@@ -1,9 +1,9 @@
-//! The slots of this machine: the pool of [`ProcessRunner`]s.
+//! The local executor: a pool of [`ProcessRunner`]s, one per slot.
 //!
-//! [`LocalPool`] is the executor that a run's scheduler sees. It queues leases in the pool's
-//! [`Control`], from which the [`PoolThreads`] take them. Each thread is one `ProcessRunner`, which
-//! makes the case, runs it, has it judged, and answers the scheduler itself. A job process uses the
-//! same threads for cases that came through its pipe.
+//! [`LocalPool`] is the executor that the scheduler talks to. It enqueues leases in the pool's
+//! [`Control`], where the [`PoolThreads`] pick them up. Each thread is a `ProcessRunner`, which
+//! builds the case, runs and judges it, and replies directly to the scheduler. A job process uses
+//! the same threads for the cases that it receives through its pipe.
 
 use std::io;
 use std::num::NonZeroUsize;
@@ -37,24 +37,25 @@ pub use self::client_paths::ClientPaths;
 pub use self::control::{Control, LeasedTest, QueuedTest, Review, Setup};
 pub use self::debugging::{DebuggingError, debug};
 pub use self::evidence::{ExpectedFileError, RunEvidence, expected_output};
-pub use self::launch::{Site, TestLaunch};
+pub use self::launch::{LaunchSite, TestLaunch};
 pub use self::permits::{Permit, Permits};
 pub use self::prerequisites::{SetupError, smoke_test_failure};
 pub use self::runner::{EventSink, ProcessRunner};
 pub use self::scratch_dir::{NAME as COMPILED_NAME, ScratchDir, read_tree_file};
 
-/// An actor that hands the leases of a run to the threads of its pool, which answer the scheduler themselves.
+/// An actor that dispatches a run's leases to the pool's threads, which reply directly to the
+/// scheduler.
 pub struct LocalPool {
     threads: PoolThreads,
     cases: Arc<dyn Cases>,
 }
 
 impl LocalPool {
-    /// Creates a pool of `slots` threads, already running, for leases of tests of `cases`. Must be called in an actix
+    /// Starts a pool of `slots` threads that runs tests from `cases`. Must be called in an actix
     /// `System`.
     ///
     /// # Errors
-    /// No descriptors or threads are left.
+    /// Fails if the process is out of file descriptors or threads.
     pub fn new(
         executor: ExecutorId,
         slots: NonZeroUsize,
@@ -62,20 +63,20 @@ impl LocalPool {
         cases: Arc<dyn Cases>,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
-        let answers = Arc::new(move |event| scheduler.do_send(event));
+        let event_sink = Arc::new(move |event| scheduler.do_send(event));
         Ok(Self {
-            threads: PoolThreads::start(executor, slots, setup, answers)?,
+            threads: PoolThreads::start(executor, slots, setup, event_sink)?,
             cases,
         })
     }
 
-    /// Returns the means to stop the pool from outside.
+    /// Returns a handle for stopping the pool from outside.
     pub fn control(&self) -> Arc<Control> {
         self.threads.control()
     }
 
-    /// Returns the number of leases that a pool takes: one for each thread, plus a queue so that no thread waits for
-    /// the scheduler.
+    /// Returns the number of leases that a pool accepts: one per thread, plus a queue so that no
+    /// thread has to wait for the scheduler.
     pub fn credit(slots: NonZeroUsize) -> usize {
         const MIN_AHEAD: usize = 8;
         slots.get() + slots.get().max(MIN_AHEAD)
@@ -110,45 +111,47 @@ impl Handler<Order> for LocalPool {
     }
 }
 
-/// One [`ProcessRunner`] on each of a number of threads. They answer leases themselves.
+/// A set of threads with one [`ProcessRunner`] each. The runners answer leases directly.
 pub struct PoolThreads {
     executor: ExecutorId,
     runners: Addr<ProcessRunner>,
     control: Arc<Control>,
-    answers: EventSink,
+    event_sink: EventSink,
 }
 
 impl PoolThreads {
-    /// Starts this number of threads. Must be called in an actix `System`. `answers` receives the events of the leases.
+    /// Starts `slots` threads. Must be called in an actix `System`. `event_sink` receives the lease
+    /// events.
     ///
     /// # Errors
-    /// No descriptors or threads are left.
+    /// Fails if the process is out of file descriptors or threads.
     pub fn start(
         executor: ExecutorId,
         slots: NonZeroUsize,
         setup: Setup,
-        answers: EventSink,
+        event_sink: EventSink,
     ) -> io::Result<Self> {
         let control = Arc::new(Control::new(slots, setup)?);
         let threads = slots.get();
         let shared = Arc::clone(&control);
-        let sink = Arc::clone(&answers);
+        let sink = Arc::clone(&event_sink);
         let runner = move || ProcessRunner::new(executor, Arc::clone(&shared), Arc::clone(&sink));
         let runners = starting_threads(move || SyncArbiter::start(threads, runner))?;
         Ok(Self {
             executor,
             runners,
             control,
-            answers,
+            event_sink,
         })
     }
 
-    /// Returns the means to stop the threads from outside.
+    /// Returns a handle for stopping the threads from outside.
     pub fn control(&self) -> Arc<Control> {
         Arc::clone(&self.control)
     }
 
-    /// Runs these leases, in this order, but urgent ones first. The caller limits the number of waiting leases.
+    /// Runs these leases in order, urgent ones first. The caller must bound the number of queued
+    /// leases.
     pub fn run(&self, tests: Vec<QueuedTest>) {
         let count = tests.len();
         self.control.enqueue(tests);
@@ -159,13 +162,14 @@ impl PoolThreads {
 }
 
 impl Drop for PoolThreads {
-    /// Kills what is running and sends [`ExecutorEventKind::Lost`], however the pool ends.
+    /// Kills all running tests and sends [`ExecutorEventKind::Lost`], regardless of why the pool
+    /// stopped.
     fn drop(&mut self) {
         self.control.stop(true);
         let what = ExecutorEventKind::Lost {
             reason: "the local pool has stopped".into(),
         };
-        (self.answers)(ExecutorEvent {
+        (self.event_sink)(ExecutorEvent {
             executor: self.executor,
             kind: what,
         });

@@ -1,11 +1,11 @@
-//! Values that the threads of a pool make once each.
+//! Lazily initialised values shared by a pool's threads.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use flotilla_os::lock;
 
-/// A map in which a thread that makes one value blocks only those that want the same value.
+/// A map in which initialising a value only blocks the threads that need the same key.
 #[derive(Debug)]
 pub(super) struct OnceMap<K, V> {
     cells: Mutex<BTreeMap<K, Arc<Mutex<Option<V>>>>>,
@@ -20,7 +20,7 @@ impl<K, V> Default for OnceMap<K, V> {
 }
 
 impl<K: Clone + Ord, V> OnceMap<K, V> {
-    /// Returns the cell of a key. It holds `None` until a thread has locked it and made the value.
+    /// Returns the cell for a key. It holds `None` until a thread locks and initialises it.
     pub(super) fn cell(&self, key: &K) -> Arc<Mutex<Option<V>>> {
         let mut cells = lock(&self.cells);
         match cells.get(key) {
@@ -29,7 +29,7 @@ impl<K: Clone + Ord, V> OnceMap<K, V> {
         }
     }
 
-    /// Drops all values, each as soon as no thread uses it.
+    /// Removes all values. Each is dropped once no thread is using it.
     pub(super) fn clear(&self) {
         lock(&self.cells).clear();
     }

@@ -1,4 +1,5 @@
-//! Lets HEAVY tests and tests of groups wait for those of other runs on this machine. Its daemon decides.
+//! Makes HEAVY tests and grouped tests wait for those of other runs on this machine. The machine's
+//! daemon arbitrates.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -8,7 +9,8 @@ use flotilla_messages::TestCase;
 use flotilla_messages::port::local::Exclusion;
 use tokio::sync::Notify;
 
-/// The permits of a run, between the threads that need them and the task that talks to the daemon.
+/// A run's permits, shared between the threads that need them and the task that talks to the
+/// daemon.
 #[derive(Debug, Default)]
 pub struct Permits {
     max_heavy: u16,
@@ -22,7 +24,7 @@ struct PermitsState {
     last: u64,
     claimed: BTreeMap<u64, Exclusion>,
     granted: Vec<u64>,
-    /// True once there is no daemon to ask.
+    /// Whether permits are waived because no daemon is available, in which case every test may run.
     waived: bool,
 }
 
@@ -32,7 +34,7 @@ impl PermitsState {
     }
 }
 
-/// The claim of one test to its permit. Dropping it lets the next test have it.
+/// One test's request for a permit. Dropping it releases the permit to the next test.
 #[derive(Debug)]
 pub struct Permit {
     of: Arc<Permits>,
@@ -40,8 +42,8 @@ pub struct Permit {
 }
 
 impl Permits {
-    /// The time between two looks at a permit that is not granted yet.
-    pub const LOOK: Duration = Duration::from_millis(20);
+    /// The polling interval for a permit that has not been granted yet.
+    pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
     /// Creates the permits of a run that allows this many HEAVY tests at a time.
     pub fn new(max_heavy: usize) -> Self {
@@ -51,7 +53,8 @@ impl Permits {
         }
     }
 
-    /// Claims the permit of a test; `None` if it needs none. `isolated`: it gets a network namespace.
+    /// Requests a permit for a test, or returns `None` if it needs none. `isolated` means that the
+    /// test runs in a private network namespace.
     pub fn claim(self: &Arc<Self>, case: &TestCase, isolated: bool) -> Option<Permit> {
         let exclusion = Exclusion::from_case(case, self.max_heavy, isolated)?;
         let mut state = self.state();
@@ -65,22 +68,22 @@ impl Permits {
         })
     }
 
-    /// Whether a test waits for its permit.
+    /// Whether any test is waiting for a permit.
     pub fn is_awaited(&self) -> bool {
         let state = self.state();
         state.claimed.keys().any(|number| !state.allows(*number))
     }
 
-    /// Waits until the daemon should be asked, and returns all claims.
+    /// Waits until the daemon should be polled, and returns all claims.
     pub async fn due(&self) -> Vec<(u64, Exclusion)> {
         tokio::select! {
             () = self.changed.notified() => {}
-            () = tokio::time::sleep(Self::LOOK), if self.is_awaited() => {}
+            () = tokio::time::sleep(Self::POLL_INTERVAL), if self.is_awaited() => {}
         }
         self.state().claimed.clone().into_iter().collect()
     }
 
-    /// Takes the daemon's answer.
+    /// Records the permits that the daemon granted.
     pub fn grant(&self, granted: Vec<u64>) {
         self.state().granted = granted;
         self.granted.notify_all();
@@ -98,14 +101,12 @@ impl Permits {
 }
 
 impl Permit {
-    /// Blocks until the test may run, for at most `patience`; returns whether it may.
-    pub fn wait(&self, patience: Duration) -> bool {
+    /// Blocks for up to `timeout` until the test may run. Returns whether it may.
+    pub fn wait(&self, timeout: Duration) -> bool {
         let waited = self
             .of
             .granted
-            .wait_timeout_while(self.of.state(), patience, |state| {
-                !state.allows(self.number)
-            });
+            .wait_timeout_while(self.of.state(), timeout, |state| !state.allows(self.number));
         waited
             .unwrap_or_else(PoisonError::into_inner)
             .0

@@ -1,6 +1,7 @@
-//! Saves tests the start of a process: by the fork server of the built-in shell, or by a warm engine.
+//! Persistent processes, which avoid the cost of starting a process per test: the built-in shell's
+//! fork server, and warm engines.
 //!
-//! Whatever goes wrong with either, the test runs in a new process instead.
+//! If anything goes wrong with either, the test falls back to a new process.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,60 +12,62 @@ use std::sync::{Mutex, MutexGuard};
 use flotilla_messages::{Program, Recipe, TestCase};
 use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, PersistentProcess};
 
-/// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
-/// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
+/// The number of tests after which a fork server is replaced. The server cannot free what it has
+/// prepared, and each fork copies the page tables for all of it. A much lower limit would lose the
+/// gain by preparing the same harnesses repeatedly.
 pub(super) const FORKS_PER_SERVER: u32 = 256;
-/// If this number of processes have failed before any has completed a test, no more of that kind are started.
+/// If this many processes fail before any completes a test, no more of that kind are started.
 const MAX_FAILURES: u32 = 5;
 
-/// A process that waits for its next test.
+/// A slot's persistent process, waiting for its next test.
 pub(super) struct SlotProcess {
     pub(super) process: PersistentProcess,
     /// The tests that a warm engine has run.
     pub(super) tests: Vec<Recipe>,
 }
 
-/// The resident processes of one kind, at most one for each slot.
+/// The persistent processes of one kind, at most one per slot.
 #[derive(Default)]
 pub(super) struct PersistentProcesses {
-    kept: Mutex<BTreeMap<usize, SlotProcess>>,
-    /// The number of processes that failed while none had completed a test.
+    idle: Mutex<BTreeMap<usize, SlotProcess>>,
+    /// The number of processes that failed before any completed a test.
     failures: AtomicU32,
-    /// Whether a process has completed a test. A failure is then the fault of its test.
+    /// Whether any process has completed a test. Later failures are then blamed on their tests.
     is_proven: AtomicBool,
 }
 
 impl PersistentProcesses {
-    /// Calls `work` with the process that was [taken](Self::take) from a slot, or else with a new one for `launch`. Returns `None` if
-    /// no process is available. The slot keeps the process, unless `work` fails.
+    /// Calls `work` with `existing`, the process [taken](Self::take) from the slot, or else with a
+    /// new one started from `launch`. Returns `None` if no process is available. The process is
+    /// returned to the slot unless `work` fails.
     pub(super) fn with<T, E>(
         &self,
         slot: usize,
-        kept: Option<SlotProcess>,
+        existing: Option<SlotProcess>,
         launcher: &Launcher,
         launch: Launch<'_>,
         work: impl FnOnce(&mut SlotProcess) -> Result<T, E>,
     ) -> Option<Result<T, E>> {
-        if !self.are_used() {
+        if !self.is_enabled() {
             return None;
         }
-        let persistent = match kept {
-            Some(kept) => Ok(kept),
+        let acquired = match existing {
+            Some(process) => Ok(process),
             None => PersistentProcess::start(launcher, launch).map(|process| SlotProcess {
                 process,
                 tests: Vec::new(),
             }),
         };
-        let result = match persistent {
-            Ok(mut persistent) => {
-                let result = work(&mut persistent);
+        let result = match acquired {
+            Ok(mut process) => {
+                let result = work(&mut process);
                 if result.is_ok() {
-                    self.kept().insert(slot, persistent);
+                    self.idle().insert(slot, process);
                 }
                 Some(result)
             }
             Err(error) => {
-                log::debug!("cannot start a resident process: {error}");
+                log::debug!("cannot start a persistent process: {error}");
                 None
             }
         };
@@ -78,35 +81,35 @@ impl PersistentProcesses {
 
     /// Takes the process of a slot.
     pub(super) fn take(&self, slot: usize) -> Option<SlotProcess> {
-        self.kept().remove(&slot)
+        self.idle().remove(&slot)
     }
 
-    /// Takes a process that runs no test.
+    /// Takes any idle process.
     pub(super) fn take_idle(&self) -> Option<SlotProcess> {
-        self.kept().pop_first().map(|(_, persistent)| persistent)
+        self.idle().pop_first().map(|(_, process)| process)
     }
 
-    /// Whether any process runs no test.
+    /// Whether any process is idle.
     pub(super) fn has_idle(&self) -> bool {
-        !self.kept().is_empty()
+        !self.idle().is_empty()
     }
 
-    pub(super) fn are_used(&self) -> bool {
+    pub(super) fn is_enabled(&self) -> bool {
         self.failures.load(Relaxed) < MAX_FAILURES
     }
 
-    /// Ends those that are idle, and starts no more.
+    /// Kills the idle processes and prevents new ones from starting.
     pub(super) fn end(&self) {
         self.failures.store(MAX_FAILURES, Relaxed);
-        self.kept().clear();
+        self.idle().clear();
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, SlotProcess>> {
-        flotilla_os::lock(&self.kept)
+    fn idle(&self) -> MutexGuard<'_, BTreeMap<usize, SlotProcess>> {
+        flotilla_os::lock(&self.idle)
     }
 }
 
-/// Whether a fork is the same to a test as a new process with these words.
+/// Whether forking is equivalent, for this test, to spawning `argv` as a new process.
 pub(super) fn can_fork(case: &TestCase, argv: &[OsString], builtin: &[OsString]) -> bool {
     HAS_FORK_SERVER
         && case.program == Program::Builtin

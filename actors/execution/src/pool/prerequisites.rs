@@ -1,5 +1,5 @@
-//! What must work on this machine before a test's outcome counts: the trial of its engine, and its
-//! setup command. Each runs once in a pool.
+//! Checks that must succeed on this machine before a test's outcome is accepted: its engine's smoke
+//! test and its setup command. Each runs once per pool.
 
 use std::error::Error;
 use std::sync::Mutex;
@@ -15,15 +15,17 @@ use flotilla_os::process::ProcessError;
 
 use super::once_map::OnceMap;
 
-/// The trials of a run's engines. Each runs once, under the conditions of the first test of its engine that ends.
+/// The smoke tests of a run's engines. Each runs once, under the same conditions as the first test
+/// to finish on its engine.
 pub(super) struct SmokeTests {
-    /// Each trial, and whether it has passed, once that is known.
+    /// Each smoke test, and whether it passed (`None` until it has run).
     smoke_tests: Vec<(SmokeTest, Mutex<Option<bool>>)>,
     report: Box<dyn Fn(String) + Send + Sync>,
 }
 
 impl SmokeTests {
-    /// Creates the trials of a run. `report` is told why an engine cannot run any test; the run should end then.
+    /// Creates a run's smoke tests. `report` is called with the reason if an engine cannot run any
+    /// test; the run should then stop.
     pub(super) fn new(
         smoke_tests: Vec<SmokeTest>,
         report: impl Fn(String) + Send + Sync + 'static,
@@ -38,8 +40,9 @@ impl SmokeTests {
         }
     }
 
-    /// Returns whether the outcome of a test is the test's own, and not that of an engine that can run no test. `run`
-    /// runs a case, and returns nothing if it was stopped. Blocks while another thread runs the trial.
+    /// Returns whether the test's engine passes its smoke tests, so that the test's outcome is
+    /// meaningful. `run` runs a case, returning `None` if it was stopped. Blocks while another
+    /// thread runs the same smoke test.
     pub(super) fn confirm(
         &self,
         case: &TestCase,
@@ -52,11 +55,11 @@ impl SmokeTests {
             let mut passed = lock(passed);
             if passed.is_none() {
                 let failure = match run(&smoke_test.beside(case)) {
-                    // The next test tries again.
+                    // The smoke test was stopped, so leave it pending for the next test.
                     Ok(None) => return false,
                     Ok(Some(output)) => smoke_test_failure(smoke_test, &output)
                         .map(|why| format!("{}: {why}", smoke_test.failure)),
-                    Err(error) => Some(format!("cannot try the engine: {error}")),
+                    Err(error) => Some(format!("cannot smoke-test the engine: {error}")),
                 };
                 *passed = Some(failure.is_none());
                 if let Some(failure) = failure {
@@ -71,42 +74,42 @@ impl SmokeTests {
     }
 }
 
-/// Why a trial has failed, if it has: preferably in the program's own words.
+/// Returns why a smoke test failed, if it did, quoting the program's output where possible.
 pub fn smoke_test_failure(smoke_test: &SmokeTest, output: &Output) -> Option<String> {
     let texts = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
-    let said = texts
+    let printed = texts
         .iter()
         .find(|text| !text.is_empty() && *text != END_MARK);
-    let said = said.map(|text| untrusted_lines(text, LONG));
+    let printed = printed.map(|text| untrusted_lines(text, LONG));
     let is_mark = |line: &str| line.ends_with(END_MARK);
     let what = match (smoke_test.kind, output.exit.success()) {
         (SmokeTestKind::Subtests, _) => {
             return check_driver(output).err().map(|error| error.to_string());
         }
-        _ if output.timed_out => "a script of one line timed out",
-        (SmokeTestKind::Fails, true) => "it exits with 0 after an uncaught exception",
+        _ if output.timed_out => "a one-line script timed out",
+        (SmokeTestKind::Fails, true) => "it exits with code 0 after an uncaught exception",
         (SmokeTestKind::Fails, false) => return None,
         (SmokeTestKind::Passes, true) if output.stdout.text().lines().any(is_mark) => return None,
         (SmokeTestKind::Passes, true) => {
-            "it ended with exit code 0, but did not run a script that calls print()"
+            "it exited with code 0, but did not run a script that calls print()"
         }
         (SmokeTestKind::Passes, false) => {
-            return said.or_else(|| Some(format!("it ended with {}", output.exit)));
+            return printed.or_else(|| Some(format!("it {}", output.exit.verb_phrase())));
         }
     };
-    Some(said.map_or_else(|| what.to_owned(), |said| format!("{what}: {said}")))
+    Some(printed.map_or_else(|| what.to_owned(), |printed| format!("{what}: {printed}")))
 }
 
-/// The number of lines of each stream of a setup command that explain its failure.
+/// The number of trailing lines per stream that are quoted when a setup command fails.
 const SETUP_LINES: usize = 20;
 
-/// Why the tests of a setup command cannot run.
+/// A setup command failed, so the tests that need it cannot run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the setup command `{command}` failed: {why}")]
 pub struct SetupError {
     command: String,
     why: String,
-    /// Whether the command could not run because the machine is short of something.
+    /// Whether the command could not run because the machine ran out of a resource.
     pub(super) is_shortage: bool,
 }
 
@@ -130,27 +133,27 @@ impl SetupError {
     /// Describes a command that has failed with this output.
     pub fn from_output(command: &SetupCommand, output: &Output) -> Self {
         let why = if output.timed_out {
-            format!("it did not end within {} s", command.timeout.as_secs_f64())
+            format!("it timed out after {} s", command.timeout.as_secs_f64())
         } else {
-            format!("it ended with {}", output.exit)
+            format!("it {}", output.exit.verb_phrase())
         };
-        Self::new(command, why + &last_words(output))
+        Self::new(command, why + &output_tail(output))
     }
 }
 
 /// Returns the last lines of both streams of a process, each after a line break.
-pub(super) fn last_words(output: &Output) -> String {
+pub(super) fn output_tail(output: &Output) -> String {
     let mut words = String::new();
     for stream in [&output.stdout, &output.stderr] {
-        let said = last_lines(&stream.text());
-        if !said.is_empty() {
-            words = format!("{words}\n{said}");
+        let printed = last_lines(&stream.text());
+        if !printed.is_empty() {
+            words = format!("{words}\n{printed}");
         }
     }
     words
 }
 
-/// Returns the end of a text: what a program prints last usually explains its failure.
+/// Returns the last lines of `text`, since what a program prints last usually explains its failure.
 fn last_lines(text: &str) -> String {
     let lines: Vec<&str> = text.trim_end().lines().collect();
     untrusted_lines(
@@ -159,7 +162,7 @@ fn last_lines(text: &str) -> String {
     )
 }
 
-/// What a setup command did; `None` before it has run to its end.
+/// The result of a setup command, or `None` if it has not run to completion.
 type SetupResult = Option<Result<(), SetupError>>;
 
 /// Runs each setup command once, before the first test that needs it.
@@ -169,8 +172,9 @@ pub(super) struct Setups {
 }
 
 impl Setups {
-    /// Returns the result of a command, and gets it from `run` if there is none yet. Blocks while another thread runs the
-    /// same command. `None` if it was stopped: the next test that needs it runs it again.
+    /// Returns the cached result of a command, or calls `run` if no result is cached yet. Blocks
+    /// while another thread runs the same command. Returns `None` if the command was stopped, in
+    /// which case it runs again for the next test that needs it.
     pub(super) fn result(
         &self,
         command: &SetupCommand,
@@ -203,7 +207,7 @@ mod tests {
         }
     }
 
-    /// Confirms one test for each of these ends of the trial. Returns the answers and the reports.
+    /// Calls `confirm` once per smoke test result in `ends`. Returns its answers and the reports.
     fn tried(ends: Vec<Result<Option<Output>, Box<dyn Error>>>) -> (Vec<bool>, Vec<String>) {
         let case = TestCase::for_tests("a");
         let program = case.program.clone();
@@ -243,18 +247,18 @@ mod tests {
             ),
             (
                 Ok(ended(Exit::Code(3), "Test262:End\n")),
-                "it ended with exit code 3",
+                "it exited with code 3",
             ),
             (
                 Ok(ended(Exit::Code(0), "print('Test262:End')")),
-                "it ended with exit code 0, but did not run",
+                "it exited with code 0, but did not run",
             ),
             (
                 Ok(Output {
                     timed_out: true,
                     ..ended(Exit::Signal(9), "")
                 }),
-                "a script of one line timed out",
+                "a one-line script timed out",
             ),
         ] {
             let end: Result<Output, String> = end;

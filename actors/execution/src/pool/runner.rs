@@ -16,42 +16,43 @@ use crate::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult, panic_text,
 };
 
-/// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job process.
+/// Receives a pool's events, on the pool's threads, and forwards them to the scheduler or to a job
+/// process's pipe.
 pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
 
-/// An order to run the next lease that waits. The answer goes to the pool's scheduler.
+/// A request to run the next queued lease. The result is sent to the pool's scheduler.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RunNext;
 
-/// An actor that runs one process at a time. A `SyncArbiter` holds one for each slot, on a thread of
-/// its own.
+/// An actor that runs one process at a time. A `SyncArbiter` runs one per slot, each on a dedicated
+/// thread.
 pub struct ProcessRunner {
     executor: ExecutorId,
     control: Arc<Control>,
     slot: usize,
-    /// Made for the first test.
-    tools: Option<Tools>,
-    answers: EventSink,
+    /// Created lazily for the first test.
+    resources: Option<SlotResources>,
+    event_sink: EventSink,
 }
 
-/// What a slot reuses from test to test.
-struct Tools {
+/// The resources that a slot reuses between tests.
+struct SlotResources {
     worker: Worker,
     scratch_dir: ScratchDir,
     regexes: RegexCache,
-    warm_doubt: Option<String>,
+    warm_warning: Option<String>,
 }
 
 impl ProcessRunner {
     /// Creates the runner of the next free slot of a pool.
-    pub(super) fn new(executor: ExecutorId, control: Arc<Control>, answers: EventSink) -> Self {
+    pub(super) fn new(executor: ExecutorId, control: Arc<Control>, event_sink: EventSink) -> Self {
         Self {
             executor,
             slot: control.next_slot(),
             control,
-            tools: None,
-            answers,
+            resources: None,
+            event_sink,
         }
     }
 }
@@ -75,8 +76,9 @@ impl Handler<RunNext> for ProcessRunner {
         if let Some(review) = &self.control.setup.review {
             review(id, &mut ending);
         }
-        // Each lease that the scheduler assigned causes at most three messages, so they cannot pile up.
-        (self.answers)(ExecutorEvent {
+        // Sending needs no backpressure: each lease that the scheduler assigned causes at most
+        // three messages, so they cannot pile up.
+        (self.event_sink)(ExecutorEvent {
             executor: self.executor,
             kind: ExecutorEventKind::Finished { lease, ending },
         });
@@ -99,7 +101,7 @@ impl ProcessRunner {
 
         let mut serial_lock = None;
         let mut name = None;
-        let answers = Arc::clone(&self.answers);
+        let event_sink = Arc::clone(&self.event_sink);
         let executor = self.executor;
         let mut started = |case: &TestCase| {
             name = Some(case.name.clone());
@@ -109,11 +111,11 @@ impl ProcessRunner {
                 name: case.name.clone(),
                 timeout: case.timeout,
             };
-            answers(ExecutorEvent { executor, kind });
+            event_sink(ExecutorEvent { executor, kind });
         };
         let attempted = catch_unwind(AssertUnwindSafe(|| {
-            let tools = match self.tools() {
-                Ok(tools) => tools,
+            let resources = match self.resources() {
+                Ok(resources) => resources,
                 Err(error) => {
                     let reason = format!("cannot prepare for running processes: {error}");
                     return LeaseResult::ExecutorError { reason };
@@ -126,25 +128,25 @@ impl ProcessRunner {
                 }
             };
             let attempt = Attempt {
-                baseline_tried: &|smoke_test| {
-                    let kind = ExecutorEventKind::BaselineTried(smoke_test);
-                    answers(ExecutorEvent { executor, kind });
+                on_baseline_check: &|check| {
+                    let kind = ExecutorEventKind::BaselineTried(check);
+                    event_sink(ExecutorEvent { executor, kind });
                 },
                 control: &control,
                 lease,
                 switch,
-                worker: &mut tools.worker,
-                scratch_dir: &mut tools.scratch_dir,
-                regexes: &tools.regexes,
-                warm_doubt: &mut tools.warm_doubt,
+                worker: &mut resources.worker,
+                scratch_dir: &mut resources.scratch_dir,
+                regexes: &resources.regexes,
+                warm_warning: &mut resources.warm_warning,
                 serial_lock: &mut serial_lock,
                 started: Some(&mut started),
             };
             attempt.run(case, alone)
         }));
         let result = attempted.unwrap_or_else(|panic| {
-            // The panic may have left the tools in any state, so the next test gets new ones.
-            self.tools = None;
+            // The panic may have left the resources in any state, so the next test gets new ones.
+            self.resources = None;
             let mut failed =
                 Failed::nameless(id, format!("internal error: {}", panic_text(&*panic)));
             if let Some(name) = name {
@@ -156,25 +158,26 @@ impl ProcessRunner {
 
         switch.output.ends();
         control.end(lease, switch);
-        // Only now are the processes that the test left behind gone, with their ports.
+        // Release the lock only now that the test's leftover processes are gone and their ports are
+        // free.
         drop(serial_lock);
-        if let Some(tools) = &mut self.tools {
-            tools.scratch_dir.clear();
+        if let Some(resources) = &mut self.resources {
+            resources.scratch_dir.clear();
         }
         result
     }
 
-    fn tools(&mut self) -> io::Result<&mut Tools> {
+    fn resources(&mut self) -> io::Result<&mut SlotResources> {
         let setup = &self.control.setup;
-        let tools = match self.tools.take() {
-            Some(tools) => tools,
-            None => Tools {
+        let resources = match self.resources.take() {
+            Some(resources) => resources,
+            None => SlotResources {
                 worker: Worker::new()?.measuring(setup.exec.memory),
                 scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
                 regexes: RegexCache::default(),
-                warm_doubt: None,
+                warm_warning: None,
             },
         };
-        Ok(self.tools.insert(tools))
+        Ok(self.resources.insert(resources))
     }
 }

@@ -1,8 +1,9 @@
-//! The directories of files that are put together for tests: one for each thread of the pool, reused from test to test.
+//! Scratch directories for the files generated for tests. Each pool thread has one, which it reuses
+//! between tests.
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "files are created anew, which follows no link"
+    reason = "files are opened with `create_new`, which never follows a symlink"
 )]
 
 use std::collections::HashMap;
@@ -16,12 +17,15 @@ use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_same_file, symlink};
 use flotilla_os::process::scratch;
 
-/// The name of the file. The test's imports are next to it under their original names, which never begin like this.
+/// The name of the generated file. The test's imports are placed next to it under their original
+/// names, which never start with this prefix.
 pub const NAME: &str = ".flotilla-compiled.js";
-/// The number of bytes of shared files that a thread keeps. All of test262's harness has less than half of that.
+/// The maximum bytes of shared files cached per thread. The entire test262 harness is less than
+/// half of this.
 const MAX_SHARED: usize = 1 << 20;
 
-/// Why a file cannot be put together. The message reads well after "cannot put the test together: ".
+/// Why a test's file cannot be generated. The message reads well after "cannot assemble the test:
+/// ".
 #[derive(Debug, thiserror::Error)]
 pub enum ScratchError {
     /// A file of the tree is missing.
@@ -36,8 +40,8 @@ pub enum ScratchError {
 }
 
 impl ScratchError {
-    /// Whether the machine is the cause, and not the test: a temporary file cannot be written, or the system is short of
-    /// something.
+    /// Whether the machine rather than the test is at fault: a temporary file cannot be written, or
+    /// the system ran out of a resource.
     pub(super) fn is_machines_fault(&self) -> bool {
         match self {
             Self::Write { .. } => true,
@@ -64,7 +68,8 @@ pub struct ScratchDir {
     given: Option<PathBuf>,
 }
 
-/// The files that many recipes have, such as a harness. Each is read once for a run.
+/// A cache of files that many recipes include, such as a harness, so that each is read once per
+/// run.
 #[derive(Debug, Default)]
 struct SharedFiles {
     contents: HashMap<PathBuf, Vec<u8>>,
@@ -72,13 +77,13 @@ struct SharedFiles {
     size: usize,
 }
 
-/// A file that is overwritten again and again, and its length in bytes.
+/// A file that is repeatedly overwritten, and its length in bytes.
 #[derive(Debug, Default)]
 struct ReusedFile(Option<(File, u64)>);
 
 impl ScratchDir {
-    /// Creates the state for the thread of this slot of a pool with the directory `scratch`. Nothing is created on
-    /// disk before it is needed.
+    /// Creates the scratch directory for `slot`, inside the pool's directory `scratch`. Nothing is
+    /// created on disk until it is needed.
     pub fn new(scratch: &Path, slot: usize) -> Self {
         let dir = scratch.join(format!("compiled-{slot}"));
         let file = ReusedFile::default();
@@ -100,8 +105,9 @@ impl ScratchDir {
         self.slot
     }
 
-    /// Returns a directory for a test's own files, until [`Self::clear`]. Its name is short: sockets are made in it.
-    pub(super) fn for_test(&mut self) -> Result<&Path, ScratchError> {
+    /// Returns a directory for the test to write to, valid until [`Self::clear`]. Its name is short
+    /// because tests create sockets in it.
+    pub(super) fn dir_for_test(&mut self) -> Result<&Path, ScratchError> {
         let path = self.scratch.join(self.slot.to_string());
         match scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
             Ok(()) => Ok(self.given.insert(path)),
@@ -109,20 +115,21 @@ impl ScratchDir {
         }
     }
 
-    /// As [`Self::for_test`], but the directory is new, also for a further run of the same test.
+    /// Like [`Self::dir_for_test`], but always returns a new, empty directory, even for a rerun of
+    /// the same test.
     pub(super) fn fresh(&mut self) -> Result<&Path, ScratchError> {
         let path = self.scratch.join(self.slot.to_string());
         scratch::remove(&path);
-        // What an earlier test has left could decide the verdict of this one.
+        // Leftovers from an earlier test could affect this test's verdict.
         if path.symlink_metadata().is_ok() {
             let source = io::ErrorKind::DirectoryNotEmpty.into();
             return Err(ScratchError::Write { path, source });
         }
-        self.for_test()
+        self.dir_for_test()
     }
 
-    /// Returns a path for this purpose, at which no other thread creates a file.
-    pub(super) fn own_file(&self, purpose: &str) -> Result<PathBuf, ScratchError> {
+    /// Returns a file path for `purpose` that is unique to this thread.
+    pub(super) fn slot_file(&self, purpose: &str) -> Result<PathBuf, ScratchError> {
         let path = self.scratch.join(format!("{purpose}-{}", self.slot));
         match scratch::make(&self.scratch) {
             Ok(()) => Ok(path),
@@ -132,7 +139,7 @@ impl ScratchDir {
 
     /// Removes what a test has left in the directory that it was given.
     pub(super) fn clear(&mut self) {
-        let is_empty = |dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_none());
+        let is_empty = |dir| fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none());
         if let Some(dir) = &self.given.take()
             && !is_empty(dir)
         {
@@ -145,7 +152,7 @@ impl ScratchDir {
         self.dir.join(NAME)
     }
 
-    /// Puts the file of a test together, if it has a recipe, and returns its path.
+    /// Generates a test's file, if it has a recipe, and returns its path.
     pub(super) fn compile(
         &mut self,
         case: &TestCase,
@@ -155,8 +162,8 @@ impl ScratchDir {
         recipe.map(|recipe| self.put(recipe, root)).transpose()
     }
 
-    /// Puts the file of a recipe together, and the file that is read before it, replacing the previous ones. The path
-    /// is valid until the next call.
+    /// Generates a recipe's file and its harness file, replacing the previous ones. The returned
+    /// path is valid until the next call.
     ///
     /// # Errors
     /// [`ScratchError`] if a file cannot be read or written.
@@ -177,7 +184,7 @@ impl ScratchDir {
         let path = self.compiled_path();
         match self
             .write(&path, &file, harness.as_deref())
-            .and_then(|()| self.lay_beside(recipe, root))
+            .and_then(|()| self.link_siblings(recipe, root))
         {
             Ok(()) => Ok(path),
             Err(source) => {
@@ -202,7 +209,7 @@ impl ScratchDir {
         }
     }
 
-    fn lay_beside(&mut self, recipe: &Recipe, root: &Path) -> io::Result<()> {
+    fn link_siblings(&mut self, recipe: &Recipe, root: &Path) -> io::Result<()> {
         for link in self.links.drain(..) {
             let _ = fs::remove_file(link);
         }
@@ -234,8 +241,8 @@ impl SharedFiles {
 }
 
 impl ReusedFile {
-    /// Overwrites the file in place. A file that is truncated to nothing and written again is taken by file systems for
-    /// one that must not be lost, and written to disk at once (ext4's auto_da_alloc). `make` creates the directory.
+    /// Overwrites the file in place. Truncating it to zero and rewriting it would make some file
+    /// systems flush it to disk immediately (ext4's auto_da_alloc). `make` creates the directory.
     fn write(
         &mut self,
         path: &Path,
@@ -243,7 +250,8 @@ impl ReusedFile {
         make: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
         let length = bytes.len() as u64;
-        // A test may have removed the file.
+        // A test may have removed or replaced the file, so only reuse the handle if it still refers
+        // to `path`.
         let same = |file: &File| {
             let (Ok(own), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else {
                 return false;
@@ -264,7 +272,8 @@ impl ReusedFile {
                 let _ = fs::remove_file(path);
                 let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
                 file.write_all(bytes)?;
-                // On Windows, some programs cannot read a file that is open for writing.
+                // On Windows, some programs cannot read a file that is open for writing, so don't
+                // keep it open there.
                 if System::HOST != System::Windows {
                     self.0 = Some((file, length));
                 }
@@ -274,12 +283,14 @@ impl ReusedFile {
     }
 }
 
-/// Reads a file that a case names: expected output, or a part of a generated file. An earlier test may have replaced it by anything.
+/// Reads a file that a case refers to: its expected output, or part of a generated file. The file
+/// is untrusted, since an earlier test may have replaced it.
 ///
 /// # Errors
 /// As [`ReadRoot::read`].
 pub fn read_tree_file(root: &ReadRoot, path: &Path) -> io::Result<Vec<u8>> {
-    // The empty test of a trial. On Windows, its path has the drive of the root.
+    // Smoke tests use `/dev/null` as an empty test file. Join it to the root before comparing,
+    // because on Windows the path includes the root's drive.
     if path == root.join("/dev/null") {
         return Ok(Vec::new());
     }

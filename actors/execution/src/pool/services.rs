@@ -1,4 +1,4 @@
-//! Starts each [`Service`] before the first test that needs it, and ends it with the pool.
+//! Starts each [`Service`] before the first test that needs it, and stops it when the pool stops.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -16,22 +16,23 @@ use flotilla_os::process::{
 use flotilla_os::{WriteRoot, lock};
 
 use super::once_map::OnceMap;
-use super::prerequisites::last_words;
+use super::prerequisites::output_tail;
 
-/// The time between two looks at the ports of a service that starts.
-const LOOK: Duration = Duration::from_millis(10);
-/// The time that a port has to answer.
+/// The interval at which a starting service's ports are polled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The timeout for a port to respond.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often a service is started if it ends before it is ready. Another program may have taken a port since it was chosen.
+/// The maximum number of attempts to start a service that exits before it is ready. Retrying helps
+/// if another program took one of the chosen ports before the service could bind it.
 const MAX_STARTS: usize = 3;
-/// The limits of a service's process. Its last words explain its end.
+/// The limits for a service's process. Its output is only used to explain why it exited.
 const LIMITS: Limits = Limits {
     timeout: Duration::MAX,
     grace: None,
     abort: false,
     cap: 16 << 10,
 };
-/// The lease in the marker of a service's processes. No test has it.
+/// The lease ID in the marker of a service's processes. Never used by a test.
 pub(super) const LEASE: LeaseId = LeaseId(u64::MAX);
 
 /// Why the tests of a service have no verdict on this machine.
@@ -52,15 +53,15 @@ impl ServiceError {
     }
 }
 
-/// What a service needs of its pool.
-pub(super) struct ServicePlace {
+/// The context that the pool provides for running a service.
+pub(super) struct ServiceContext {
     /// The directory and environment of the command.
     pub launcher: Launcher,
     /// The built-in shell's command.
     pub builtin: Vec<std::ffi::OsString>,
     /// The marker of its processes.
     pub marker: String,
-    /// The pool's directory, for the file of the service.
+    /// The pool's directory, where the service's configuration file is written.
     pub scratch: PathBuf,
 }
 
@@ -68,32 +69,32 @@ pub(super) struct ServicePlace {
 struct Server {
     access: ServiceAccess,
     switch: Arc<StopSwitch>,
-    /// The thread that supervises the process. It returns how that has ended.
+    /// The thread that supervises the process. It returns a description of how the process exited.
     thread: Option<JoinHandle<String>>,
 }
 
 impl Server {
     /// Starts the process on free ports.
-    fn spawn(service: &Service, place: &ServicePlace) -> io::Result<Self> {
+    fn spawn(service: &Service, context: &ServiceContext) -> io::Result<Self> {
         let ports = free_ports(service.ports)?;
         let name = format!("service-{}", ports.first().unwrap_or(&0));
         let mut certificate = None;
         if service.has_certificate {
-            certificate = Some(write_certificate(&name, place)?);
+            certificate = Some(write_certificate(&name, context)?);
         }
         let access = ServiceAccess { ports, certificate };
-        let mut command = access.told_command(&service.command);
+        let mut command = access.fill_command(&service.command);
         if let Some(text) = &service.file {
-            let file = write_file(&name, &filled_config(text, &access), place)?;
+            let file = write_file(&name, &filled_config(text, &access), context)?;
             for arg in command.args.iter_mut().filter(|arg| **arg == Arg::Compiled) {
                 *arg = Arg::Text(file.to_string_lossy().into_owned());
             }
         }
         let switch = Arc::new(StopSwitch::new()?);
         let worker = Worker::new()?.unviewed();
-        let launcher = place.launcher.clone();
-        let argv = command.argv(launcher.root(), &place.builtin);
-        let marker = place.marker.clone();
+        let launcher = context.launcher.clone();
+        let argv = command.argv(launcher.root(), &context.builtin);
+        let marker = context.marker.clone();
         let stop = Arc::clone(&switch);
         let supervise = move || {
             let SetupCommand { env, unset_env, .. } = &command;
@@ -115,12 +116,12 @@ impl Server {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Whether the process runs, and all ports answer.
+    /// Whether the process is running and all its ports accept connections.
     fn listens(&self) -> bool {
         all_answer(&self.access.ports, None) && !self.has_ended()
     }
 
-    /// Kills the process if it still runs. Returns how it has ended.
+    /// Kills the process if it is still running. Returns a description of how it exited.
     fn end(&mut self) -> String {
         self.switch.stop(StopStage::Kill);
         let ended = self.thread.take().and_then(|thread| thread.join().ok());
@@ -135,11 +136,12 @@ impl Drop for Server {
 }
 
 fn all_answer(ports: &[u16], request: Option<&str>) -> bool {
-    ports.iter().all(|port| ask(*port, request).is_ok())
+    ports.iter().all(|port| probe(*port, request).is_ok())
 }
 
-/// Connects to a port, and waits for any reaction to a request. A server that hangs still accepts connections.
-fn ask(port: u16, request: Option<&str>) -> io::Result<()> {
+/// Connects to a port and, if there is a `request`, waits for any response to it. Connecting alone
+/// is not enough, because a hung server still accepts connections.
+fn probe(port: u16, request: Option<&str>) -> io::Result<()> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
     let Some(request) = request else {
@@ -151,12 +153,14 @@ fn ask(port: u16, request: Option<&str>) -> io::Result<()> {
         Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
             Err(error)
         }
-        // A port for TLS reacts by closing the connection.
+        // Closing the connection also counts as a response, since that is how a TLS port reacts to
+        // the request.
         _ => Ok(()),
     }
 }
 
-/// Runs a service's process. Returns how it has ended, with its last words.
+/// Runs a service's process to completion. Returns how it exited, followed by the tail of its
+/// output.
 fn run_to_end(
     mut worker: Worker,
     launcher: &Launcher,
@@ -167,14 +171,14 @@ fn run_to_end(
     let how = if ended.stopped {
         "was killed".to_owned()
     } else {
-        format!("ended with {}", ended.output.exit)
+        ended.output.exit.verb_phrase()
     };
-    Ok(how + &last_words(&ended.output))
+    Ok(how + &output_tail(&ended.output))
 }
 
 /// Returns ports on loopback that were free a moment ago.
 fn free_ports(count: usize) -> io::Result<Vec<u16>> {
-    // All are held until the last one is chosen, so that they differ.
+    // Keep every listener open until the last port is chosen, so that the ports are distinct.
     let mut listeners = Vec::new();
     let mut ports = Vec::new();
     for _ in 0..count.min(Service::MAX_PORTS) {
@@ -186,17 +190,18 @@ fn free_ports(count: usize) -> io::Result<Vec<u16>> {
 }
 
 /// Creates a self-signed certificate for loopback and its key. Returns the path of the certificate.
-fn write_certificate(name: &str, place: &ServicePlace) -> io::Result<String> {
+fn write_certificate(name: &str, context: &ServiceContext) -> io::Result<String> {
     let hosts = ["localhost".into(), Ipv4Addr::LOCALHOST.to_string()];
     let created = rcgen::generate_simple_self_signed(hosts).map_err(io::Error::other)?;
     let name = format!("{name}.pem");
     let key = created.signing_key.serialize_pem();
-    write_file(&format!("{name}{KEY_SUFFIX}"), &key, place)?;
-    let path = write_file(&name, &created.cert.pem(), place)?;
+    write_file(&format!("{name}{KEY_SUFFIX}"), &key, context)?;
+    let path = write_file(&name, &created.cert.pem(), context)?;
     Ok(System::HOST.with_slashes(&path.to_string_lossy()).into())
 }
 
-/// Fills the placeholders in the file of a service. The path of the certificate is within a string there.
+/// Fills in the placeholders in a service's configuration file. The certificate path is escaped
+/// because it appears inside a string literal.
 fn filled_config(text: &str, access: &ServiceAccess) -> String {
     let mut access = access.clone();
     if let Some(path) = &mut access.certificate {
@@ -208,18 +213,18 @@ fn filled_config(text: &str, access: &ServiceAccess) -> String {
 }
 
 /// Writes a file of a service, and returns its path.
-fn write_file(name: &str, text: &str, place: &ServicePlace) -> io::Result<PathBuf> {
-    scratch::make(&place.scratch)?;
-    WriteRoot::open(&place.scratch)?.replace(name.as_ref(), text.as_bytes())?;
-    Ok(place.scratch.join(name))
+fn write_file(name: &str, text: &str, context: &ServiceContext) -> io::Result<PathBuf> {
+    scratch::make(&context.scratch)?;
+    WriteRoot::open(&context.scratch)?.replace(name.as_ref(), text.as_bytes())?;
+    Ok(context.scratch.join(name))
 }
 
 /// Starts a service, and waits until it is ready. Returns `None` if `switch` is raised meanwhile.
-fn start(service: &Service, place: &ServicePlace, switch: &StopSwitch) -> Option<ServiceState> {
+fn start(service: &Service, context: &ServiceContext, switch: &StopSwitch) -> Option<ServiceState> {
     let timeout = service.command.timeout;
     let mut how = String::new();
     for _ in 0..MAX_STARTS {
-        let mut server = match Server::spawn(service, place) {
+        let mut server = match Server::spawn(service, context) {
             Ok(server) => server,
             Err(error) => {
                 return Some(ServiceState::Failed(format!(
@@ -242,39 +247,40 @@ fn start(service: &Service, place: &ServicePlace, switch: &StopSwitch) -> Option
                     "did not answer on its ports within {seconds} s, and {how}"
                 )));
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
         how = server.end();
     }
     Some(ServiceState::Failed(how))
 }
 
-/// What has become of a service that was started.
+/// The state of a service that has been started.
 enum ServiceState {
     Running(Server),
-    /// The service does not run. The text reads well after its name.
+    /// The service is not running. The message reads well after the service's name.
     Failed(String),
 }
 
-/// The services of a pool's tests. One that has failed is not started again: its tests might find another state there.
+/// The services needed by a pool's tests. A failed service is not restarted, because its tests
+/// might see different state.
 #[derive(Default)]
 pub(super) struct Services {
     states: OnceMap<Service, ServiceState>,
 }
 
 impl Services {
-    /// Returns how to reach a service, which is started if need be. Blocks while another thread starts it. Returns `None`
-    /// if `switch` is raised meanwhile.
+    /// Returns how to reach a service, starting it if necessary. Blocks while another thread starts
+    /// it. Returns `None` if `switch` is raised in the meantime.
     pub(super) fn access(
         &self,
         service: &Service,
-        place: impl FnOnce() -> ServicePlace,
+        context: impl FnOnce() -> ServiceContext,
         switch: &StopSwitch,
     ) -> Option<Result<ServiceAccess, ServiceError>> {
         let state = self.states.cell(service);
         let mut state = lock(&state);
         if state.is_none() {
-            *state = start(service, &place(), switch);
+            *state = start(service, &context(), switch);
         }
         Some(match state.as_ref()? {
             ServiceState::Running(server) => Ok(server.access.clone()),
@@ -282,7 +288,8 @@ impl Services {
         })
     }
 
-    /// Checks that a service still answers, so that the test which has just ended could rely on it.
+    /// Checks that a service still responds, which shows that it was available to the test that
+    /// just finished.
     pub(super) fn check(&self, service: &Service) -> Result<(), ServiceError> {
         let state = self.states.cell(service);
         let ports = match &*lock(&state) {
@@ -301,7 +308,7 @@ impl Services {
         match &*state {
             Some(ServiceState::Running(_)) => Ok(()),
             Some(ServiceState::Failed(why)) => Err(ServiceError::new(service, why.clone())),
-            None => Err(ServiceError::new(service, "was ended".into())),
+            None => Err(ServiceError::new(service, "was stopped".into())),
         }
     }
 

@@ -1,8 +1,8 @@
-//! The stacks of tests that hang or crash, from a debugger that is installed.
+//! Collects stack traces from tests that hang or crash, using whichever debugger is installed.
 //!
-//! A debugger attaches to a hang before it is killed. A crash is over by the time it is known, so
-//! the test runs once more, in the debugger. Either way the debugger is a process like a test: it
-//! has the same confinement, a time limit and a cap on its output, and it ends with the run.
+//! For a hang, the debugger attaches before the test is killed. A crashed process is already gone,
+//! so the test is rerun in the debugger. Either way, the debugger is treated like a test process:
+//! it has the same sandbox, a timeout and an output cap, and it does not outlive the run.
 
 use std::cell::Cell;
 use std::ffi::OsString;
@@ -19,15 +19,15 @@ use flotilla_os::process::{
     Worker,
 };
 
-/// The most processes of a hang that a debugger attaches to.
+/// The maximum number of a hung test's processes that a debugger attaches to.
 const MAX_ATTACHED: usize = 8;
-/// The most threads that are listed of one process.
+/// The maximum number of threads listed per process.
 const MAX_THREADS: usize = 32;
-/// The number of bytes that are kept of each stream of a debugger.
+/// The maximum bytes captured per stream from a debugger.
 const MAX_OUTPUT: usize = 256 << 10;
 
-/// The words that keep gdb from running the scripts of the user, the directory or a library, and
-/// from downloading symbols. The values of arguments may be secrets, and take long to print.
+/// Arguments that stop gdb from running user, directory or library scripts, and from downloading
+/// symbols. Function arguments are hidden because they may contain secrets and are slow to print.
 const GDB: &[&str] = &[
     "gdb",
     "-nx",
@@ -37,8 +37,8 @@ const GDB: &[&str] = &[
     "-iex=set print frame-arguments none",
 ];
 
-/// The words that keep lldb from running the scripts of the user, the directory or a library, and
-/// from downloading symbols.
+/// Arguments that stop lldb from running user, directory or library scripts, and from downloading
+/// symbols.
 const LLDB: &[&str] = &[
     "lldb",
     "--no-lldbinit",
@@ -49,10 +49,10 @@ const LLDB: &[&str] = &[
     "settings set symbols.enable-external-lookup false",
 ];
 
-/// The line before each stack that a debugger prints of a crash.
+/// The marker line that the debugger prints before each stack of a crash.
 const STACK_BEGINS: &str = "Flotilla:Stack";
 
-/// The number of failures on this machine that may still get stacks (`--stacks`).
+/// The remaining number of failures for which this machine collects stacks (`--stacks`).
 #[derive(Debug)]
 pub(super) struct StackBudget(AtomicU32);
 
@@ -61,7 +61,7 @@ impl StackBudget {
         Self(failures.into())
     }
 
-    /// Takes one failure's share. Returns false if none is left.
+    /// Claims the budget for one failure. Returns false if none is left.
     pub(super) fn claim(&self) -> bool {
         let one_less = |left: u32| left.checked_sub(1);
         self.0
@@ -79,7 +79,7 @@ enum DebuggerError {
     TimedOut(&'static str),
     #[error("No stacks: the run is ending.")]
     Stopped,
-    /// The debugger has ended with these last words, as it does where tracing is forbidden.
+    /// The debugger exited with this message, for example because tracing is forbidden.
     #[error("No stacks from {0}: {1}")]
     Refused(&'static str, String),
     #[error("No stacks: {0}.")]
@@ -88,18 +88,18 @@ enum DebuggerError {
     Prepare(#[from] std::io::Error),
 }
 
-/// The words of a debugger that are always the same, and those for this occasion.
+/// A debugger's fixed arguments, and the arguments for this invocation.
 type DebuggerCommand = (&'static [&'static str], Vec<OsString>);
 
 /// Collects the stacks of one attempt.
 pub(super) struct StackCollector<'a> {
     pub(super) budget: &'a StackBudget,
     pub(super) launcher: &'a Launcher,
-    /// How the test is started. A debugger gets the same variables and marker.
+    /// How the test is started. The debugger uses the same environment and marker.
     pub(super) launch: Launch<'a>,
     pub(super) switch: &'a StopSwitch,
-    /// The stacks of the attempt, once it has hung.
-    pub(super) of_hang: Cell<Option<Stacks>>,
+    /// The collected stacks, if the attempt hung.
+    pub(super) hang_stacks: Cell<Option<Stacks>>,
 }
 
 impl HangInspector for StackCollector<'_> {
@@ -109,11 +109,12 @@ impl HangInspector for StackCollector<'_> {
         }
         let deadline = Instant::now() + Stacks::MAX_TIME;
         let processes = hang.freeze();
-        let mut text = String::from("Processes at the time limit:\n");
+        let mut text = String::from("Processes at the timeout:\n");
         text.extend(processes.iter().map(describe));
         let mut has_frames = false;
         let mut problem = None;
-        // Children come first, in case the time runs out: a parent mostly just waits for them.
+        // Start with the children in case time runs out, since a parent is usually just waiting for
+        // them.
         for process in processes.iter().rev().take(MAX_ATTACHED) {
             match self.attach(process.pid, deadline) {
                 Ok(frames) => {
@@ -121,7 +122,8 @@ impl HangInspector for StackCollector<'_> {
                     let HungProcess { pid, name, .. } = process;
                     text.push_str(&format!("Stacks of process {pid} ({name}):\n{frames}"));
                 }
-                // A zombie has no stack, but the processes above it may.
+                // The debugger cannot attach to a zombie, but the zombie's ancestors may still have
+                // stacks, so continue.
                 Err(error @ DebuggerError::Refused(..)) => problem = Some(error),
                 Err(error) => {
                     problem = Some(error);
@@ -134,7 +136,7 @@ impl HangInspector for StackCollector<'_> {
             Some(error) => text.push_str(&error.to_string()),
             None => {}
         }
-        self.of_hang.set(Some(stacks(&text, has_frames)));
+        self.hang_stacks.set(Some(stacks(&text, has_frames)));
     }
 }
 
@@ -145,32 +147,31 @@ impl StackCollector<'_> {
         let commands = [
             (
                 GDB,
-                words(&["-p", pid, "-ex=thread apply all backtrace 40"]),
+                os_args(&["-p", pid, "-ex=thread apply all backtrace 40"]),
             ),
-            (&["eu-stack"], words(&["-n", "40", "-p", pid])),
+            (&["eu-stack"], os_args(&["-n", "40", "-p", pid])),
             (
                 LLDB,
-                words(&["-p", pid, "-o", "thread backtrace -c 40 all"]),
+                os_args(&["-p", pid, "-o", "thread backtrace -c 40 all"]),
             ),
         ];
         let (debugger, output) = self.run_first(commands, deadline)?;
         let printed = output.stdout.text();
-        // Both debuggers show the current frame before they are asked for anything.
+        // Skip the current frame, which gdb and lldb print before running any command.
         let first_thread = printed.lines().skip_while(|line| !is_thread(line));
-        frames(first_thread).ok_or_else(|| refusal(debugger, &output))
+        frames(first_thread).ok_or_else(|| no_frames_error(debugger, &output))
     }
 
-    /// Runs the test once more in a debugger, and returns the stack at which `signal` ends it.
-    /// `script` is a path at which a file may be created.
+    /// Reruns the test in a debugger, and returns the stack at the point where `signal` kills it.
+    /// `script` is a path where a temporary file may be created.
     pub(super) fn rerun_crash(&self, signal: &str, script: &Path) -> Stacks {
         match self.rerun(signal, script) {
             Ok((debugger, Some(frames))) => {
-                let text =
-                    format!("The test ran once more, in {debugger}, and crashed here:\n{frames}");
+                let text = format!("The test was rerun in {debugger} and crashed here:\n{frames}");
                 stacks(&text, true)
             }
             Ok((debugger, None)) => {
-                let text = format!("The test ran once more, in {debugger}, and did not crash.");
+                let text = format!("The test was rerun in {debugger} and did not crash.");
                 stacks(&text, false)
             }
             Err(error) => stacks(&error.to_string(), false),
@@ -185,25 +186,26 @@ impl StackCollector<'_> {
     ) -> Result<(&'static str, Option<String>), DebuggerError> {
         flotilla_os::replace(script, gdb_script(signal).as_bytes())?;
         let mut for_gdb = vec!["-x".into(), script.into(), "--args".into()];
-        let mut for_lldb = words(&["-o", "settings set target.process.stop-on-exec false"]);
-        for_lldb.extend(words(&["-o", "run", "-k", "thread backtrace -c 40"]));
-        for_lldb.extend(words(&["-k", "kill", "-k", "quit", "--"]));
-        for words in [&mut for_gdb, &mut for_lldb] {
-            // A debugger starts no scripts, but it follows `env` into whatever that executes.
-            words.push("/usr/bin/env".into());
-            words.extend_from_slice(self.launch.argv);
+        let mut for_lldb = os_args(&["-o", "settings set target.process.stop-on-exec false"]);
+        for_lldb.extend(os_args(&["-o", "run", "-k", "thread backtrace -c 40"]));
+        for_lldb.extend(os_args(&["-k", "kill", "-k", "quit", "--"]));
+        for args in [&mut for_gdb, &mut for_lldb] {
+            // Debuggers cannot launch scripts, but they follow `env` into whatever it executes.
+            args.push("/usr/bin/env".into());
+            args.extend_from_slice(self.launch.argv);
         }
         let deadline = Instant::now() + Stacks::MAX_TIME;
         let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
         let printed = output.stdout.text();
-        // The test prints into the same stream, so only whole lines of the debuggers count.
+        // The test writes to the same stream, so only match whole debugger lines.
         let about_process = if debugger == GDB[0] {
             "[Inferior 1 (process "
         } else {
             "Process "
         };
-        let tells_exit = |line: &str| line.starts_with(about_process) && line.contains(" exited ");
-        if printed.lines().any(tells_exit) && !printed.contains("(lldb) thread backtrace") {
+        let reports_exit =
+            |line: &str| line.starts_with(about_process) && line.contains(" exited ");
+        if printed.lines().any(reports_exit) && !printed.contains("(lldb) thread backtrace") {
             return Ok((debugger, None));
         }
         let last_stack = printed
@@ -211,7 +213,7 @@ impl StackCollector<'_> {
             .or_else(|| printed.rsplit_once("(lldb) thread backtrace"));
         match last_stack.and_then(|(_, stack)| frames(stack.lines())) {
             Some(frames) => Ok((debugger, Some(frames))),
-            None => Err(refusal(debugger, &output)),
+            None => Err(no_frames_error(debugger, &output)),
         }
     }
 
@@ -224,14 +226,15 @@ impl StackCollector<'_> {
         let mut worker = Worker::new()?.unviewed();
         let mut env = self.launch.env.clone();
         env.insert("DEBUGINFOD_URLS".into(), String::new());
-        // gdb starts its program through this shell, and another might read the user's files.
+        // gdb starts its program through $SHELL. Use /bin/sh, because other shells might read the
+        // user's startup files.
         env.insert("SHELL".into(), "/bin/sh".into());
         for (constant, rest) in commands {
             if self.switch.is_raised() {
                 return Err(DebuggerError::Stopped);
             }
             let name = constant[0];
-            let argv = [words(constant), rest].concat();
+            let argv = [os_args(constant), rest].concat();
             let launch = Launch {
                 argv: &argv,
                 env: &env,
@@ -263,8 +266,9 @@ impl fmt::Debug for StackCollector<'_> {
     }
 }
 
-/// Returns the commands that print a stack each time the program gets `signal`, until it ends.
-/// Only the last stack is that of the crash: engines handle some faults, as V8 does for WebAssembly.
+/// Returns a gdb script that prints a stack each time the program receives `signal`, until it
+/// exits. Only the last stack belongs to the crash, because engines handle some faults themselves,
+/// as V8 does for WebAssembly.
 fn gdb_script(signal: &str) -> String {
     format!(
         "set disable-randomization off
@@ -279,8 +283,8 @@ fn gdb_script(signal: &str) -> String {
     )
 }
 
-fn words(words: &[&str]) -> Vec<OsString> {
-    words.iter().map(OsString::from).collect()
+fn os_args(args: &[&str]) -> Vec<OsString> {
+    args.iter().map(OsString::from).collect()
 }
 
 fn stacks(text: &str, has_frames: bool) -> Stacks {
@@ -308,7 +312,7 @@ fn describe(process: &HungProcess) -> String {
     text
 }
 
-/// Whether a line of a debugger begins the stack of a thread.
+/// Whether a line of debugger output starts a thread's stack.
 fn is_thread(line: &str) -> bool {
     let line = line.trim_start_matches(['*', ' ']);
     ["Thread ", "TID ", "thread #"]
@@ -334,11 +338,11 @@ fn frames<'a>(lines: impl Iterator<Item = &'a str>) -> Option<String> {
     has_frames.then(|| kept.join("\n") + "\n")
 }
 
-/// Returns the error of a debugger that has printed no frame, with the line that says most.
-fn refusal(debugger: &'static str, output: &Output) -> DebuggerError {
-    let said = output.stderr.text();
-    let about_tracing = said.lines().find(|line| line.contains("ptrace: "));
-    let line = about_tracing.or_else(|| said.lines().last());
-    let line = line.map_or_else(|| format!("it ended with {}", output.exit), String::from);
+/// Returns the error for a debugger that printed no frames, quoting its most informative line.
+fn no_frames_error(debugger: &'static str, output: &Output) -> DebuggerError {
+    let stderr = output.stderr.text();
+    let about_tracing = stderr.lines().find(|line| line.contains("ptrace: "));
+    let line = about_tracing.or_else(|| stderr.lines().last());
+    let line = line.map_or_else(|| format!("it {}", output.exit.verb_phrase()), String::from);
     DebuggerError::Refused(debugger, untrusted_text(line, SHORT))
 }

@@ -7,10 +7,10 @@
 //!     └──────────────────────────── bounded queue of datagrams ◀───────────────────────┘
 //! ```
 //!
-//! Each address of each interface has its own sockets, so that the interface and the way (group, broadcast, direct) of
-//! each datagram are known. An interface that cannot multicast or broadcast is a warning, never an error. A flood of
-//! datagrams fills bounded queues, and dropped datagrams are counted. The flood never reaches the arbiter that serves
-//! links faster than the arbiter can process it.
+//! Each address of each interface has its own sockets, so that the interface and the delivery mode
+//! (multicast, broadcast, unicast) of every datagram are known. An interface that cannot multicast
+//! or broadcast causes a warning, never an error. A flood of datagrams only fills bounded queues,
+//! and the dropped datagrams are counted, so it cannot overwhelm the arbiter that serves links.
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ use flotilla_runtime::{Timed, Timer, reactor_now};
 
 use self::udp_thread::{Received, SharedCounters, UdpThread};
 use crate::membership::{
-    Counters, Destination, Effect, Input, LinkFeedback, MembershipCore, Peer, Settings, Why,
+    Counters, Destination, Effect, GoneReason, Input, LinkFeedback, MembershipCore, Peer, Settings,
 };
 
 mod sockets;
@@ -35,10 +35,10 @@ pub use sockets::Interfaces;
 pub use sockets::Network;
 pub use udp_thread::DatagramCounters;
 
-/// Maximum number of good datagrams that may wait for the actor; further ones are dropped and counted.
+/// Maximum number of valid datagrams queued for the actor. Any more are dropped and counted.
 const MAILBOX: usize = 512;
-/// Delay before [`Notice::Missed`] is sent after the receiver of notices had no room.
-const TELL_AGAIN: Duration = Duration::from_secs(1);
+/// The delay before sending [`Notice::Missed`] after the recipient's mailbox was full.
+const MISSED_NOTICE_DELAY: Duration = Duration::from_secs(1);
 
 /// Announced properties of this machine that may change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
@@ -53,7 +53,7 @@ pub struct OwnState {
 }
 
 impl OwnState {
-    /// Returns the state of a machine with this many slots that has just started.
+    /// Returns the initial state of a machine with this many slots.
     pub fn new(slots: u16) -> Self {
         Self {
             slots,
@@ -65,7 +65,7 @@ impl OwnState {
 /// Announced properties of this machine that stay the same while it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Announced {
-    /// The number of this start, see [`Presence::boot`]: larger at every start.
+    /// The boot number, which increases with every start. See [`Presence::boot`].
     pub boot: u64,
     /// The oldest and the newest supported protocol version, see [`Presence::protocol`].
     pub protocol: (u16, u16),
@@ -93,8 +93,8 @@ pub struct DiscoverySetup {
     pub capacity: usize,
     /// The seed for random delays.
     pub seed: u64,
-    /// The owner of the links. Notices are sent without waiting: if its mailbox is full, a dial counts as failed, and
-    /// all other notices are replaced by [`Notice::Missed`].
+    /// The owner of the links. Notices are sent without waiting: if its mailbox is full, a dial
+    /// counts as failed, and all other notices are replaced by [`Notice::Missed`].
     pub notices: Recipient<Notice>,
 }
 
@@ -111,34 +111,36 @@ pub enum Notice {
         /// The key of the peer.
         fingerprint: Fingerprint,
         /// Why the peer is no longer listed.
-        why: Why,
+        why: GoneReason,
     },
-    /// A datagram with this machine's key came from another start of a daemon. It may be a replay of an old one.
+    /// A datagram arrived with this machine's key but a different boot number. It may be a replay
+    /// of an old one.
     OwnKey {
-        /// The number of that start.
+        /// The datagram's boot number.
         boot: u64,
         /// Where that daemon's Status port would be.
         address: SocketAddr,
     },
-    /// Some notices were dropped for lack of room: [`GetCensus`] returns the current state.
+    /// Some notices were dropped because the mailbox was full. [`GetPeerList`] returns the current
+    /// state.
     Missed,
-    /// Discovery has stopped working, because its thread has ended.
+    /// Discovery has stopped working, because its thread has exited.
     Failed,
 }
 
 /// Requests the list of peers.
 #[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Census")]
-pub struct GetCensus;
+#[rtype(result = "PeerList")]
+pub struct GetPeerList;
 
 /// The peers that are present, and counters of received datagrams.
 #[derive(Clone, Debug)]
-pub struct Census {
+pub struct PeerList {
     /// The peers, in order of fingerprint.
     pub peers: Vec<Peer>,
     /// Maximum number of remembered peers.
     pub capacity: usize,
-    /// Counters of good datagrams that announced nothing new.
+    /// Counters of valid datagrams that announced nothing new.
     pub counters: Counters,
     /// Counters of all datagrams.
     pub heard: DatagramCounters,
@@ -148,7 +150,7 @@ pub struct Census {
     pub shared_port: u16,
 }
 
-/// Says Goodbye to all peers and closes the sockets. Answered once Goodbye is sent.
+/// Sends Goodbye to all peers and closes the sockets. Answered once Goodbye is sent.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct StopDiscovery;
@@ -156,7 +158,7 @@ pub struct StopDiscovery;
 /// Why discovery could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum DiscoveryError {
-    /// The system provides no sockets, pipes or threads.
+    /// A socket, pipe or thread could not be created.
     #[error("cannot open UDP sockets: {0}")]
     Sockets(#[source] io::Error),
 }
@@ -183,8 +185,8 @@ impl Discovery {
     /// Starts discovery on the current arbiter, and the thread that reads the sockets.
     ///
     /// # Errors
-    /// [`DiscoveryError`] when this machine's own sockets cannot be opened. An interface that cannot be used is only a
-    /// warning in the log, and is retried later.
+    /// [`DiscoveryError`] when this machine's own sockets cannot be opened. An interface that
+    /// cannot be used is only a warning in the log, and is retried later.
     pub fn start(setup: DiscoverySetup) -> Result<Addr<Self>, DiscoveryError> {
         let DiscoverySetup {
             key,
@@ -238,7 +240,7 @@ impl Discovery {
                     Effect::Send { to, kind, interval } => self.send(to, kind, interval, context),
                     Effect::Dial(peer) => {
                         let fingerprint = peer.fingerprint;
-                        // Every dial must be answered, also one that nobody has heard of.
+                        // The core expects an answer to every dial, even if the notice was dropped.
                         if !self.notify(Notice::Dial(peer), context) {
                             inputs.push(Input::Link(LinkFeedback::DialFailed {
                                 fingerprint,
@@ -258,12 +260,13 @@ impl Discovery {
         self.set_timer(context);
     }
 
-    /// Sends a notice without waiting, because peers can cause any number of them. Returns whether there was room.
+    /// Sends a notice without waiting, because peers can cause any number of them. Returns whether
+    /// there was room.
     fn notify(&mut self, notice: Notice, context: &mut Context<Self>) -> bool {
         let is_sent = self.notices.try_send(notice).is_ok();
         if !is_sent && !self.missed {
             self.missed = true;
-            context.run_later(TELL_AGAIN, |this, context| {
+            context.run_later(MISSED_NOTICE_DELAY, |this, context| {
                 this.missed = false;
                 this.notify(Notice::Missed, context);
             });
@@ -340,7 +343,7 @@ impl Handler<Received> for Discovery {
         Received {
             datagram,
             from,
-            way,
+            mode,
         }: Received,
         context: &mut Self::Context,
     ) {
@@ -359,7 +362,7 @@ impl Handler<Received> for Discovery {
             Input::Heard {
                 datagram,
                 from,
-                way,
+                mode,
             },
             context,
         );
@@ -385,11 +388,11 @@ impl Handler<OwnState> for Discovery {
     }
 }
 
-impl Handler<GetCensus> for Discovery {
-    type Result = MessageResult<GetCensus>;
+impl Handler<GetPeerList> for Discovery {
+    type Result = MessageResult<GetPeerList>;
 
-    fn handle(&mut self, _: GetCensus, _: &mut Self::Context) -> Self::Result {
-        MessageResult(Census {
+    fn handle(&mut self, _: GetPeerList, _: &mut Self::Context) -> Self::Result {
+        MessageResult(PeerList {
             peers: self.core.peers().collect(),
             capacity: self.capacity,
             counters: self.core.counters(),
@@ -403,7 +406,7 @@ impl Handler<GetCensus> for Discovery {
 impl Handler<StopDiscovery> for Discovery {
     type Result = ();
 
-    /// Waits for the thread to send what is queued and to end, which takes some microseconds.
+    /// Blocks until the thread has sent its queue and exited, which takes a few microseconds.
     fn handle(&mut self, _: StopDiscovery, context: &mut Self::Context) {
         self.input(Input::Stop, context);
         self.udp_thread = None;

@@ -1,4 +1,5 @@
-//! The interfaces that discovery uses, the sockets of each of their addresses, and this peer's own sockets.
+//! Discovery's sockets: the choice of interfaces, the shared sockets for each address, and this
+//! peer's private unicast sockets.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -7,9 +8,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use if_addrs::{IfAddr, IfOperStatus, Interface};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use crate::membership::Way;
+use crate::membership::DeliveryMode;
 
-/// Number of attempts to find a port that is free in both families.
+/// Number of attempts to find a port that is free for both IPv4 and IPv6.
 const ATTEMPTS: usize = 16;
 /// Size in bytes of each socket's receive buffer, which fills while a flood is processed.
 const RECEIVE_BUFFER: usize = 256 << 10;
@@ -39,10 +40,10 @@ impl Default for Network {
     }
 }
 
-/// A socket to read from, and the way in which the datagrams it receives were sent.
+/// A socket to read from, with the delivery mode of the datagrams that it receives.
 pub(super) struct Receiver {
     pub(super) socket: UdpSocket,
-    pub(super) way: Way,
+    pub(super) mode: DeliveryMode,
 }
 
 /// A socket with the multicast or broadcast address that it sends to.
@@ -57,21 +58,22 @@ impl Sender {
     }
 }
 
-/// All sockets of one address. Those that could not be opened are missing.
+/// The sockets of one address, except those that could not be opened.
 pub(super) struct InterfaceSockets {
     pub(super) nic: Nic,
     pub(super) receivers: Vec<Receiver>,
     pub(super) group: Option<Sender>,
-    /// Sends to the group from this address. The system sends to a group of link-local scope from a link-local address,
-    /// so others would not learn a global one.
+    /// Sends to the group from this address. By default the OS uses a link-local source address for
+    /// a link-local group, so other peers would not learn the global one.
     pub(super) group_from_here: Option<Sender>,
     pub(super) broadcast: Option<Sender>,
     /// Whether all sockets could be opened.
-    pub(super) whole: bool,
+    pub(super) is_complete: bool,
 }
 
 impl InterfaceSockets {
-    /// Opens all sockets that can be opened. Calls `warn` for each other one, with its purpose and the error.
+    /// Opens as many sockets as possible. For each failure, calls `warn` with the socket's purpose
+    /// and the error.
     pub(super) fn open(
         nic: Nic,
         network: &Network,
@@ -83,7 +85,7 @@ impl InterfaceSockets {
             group: None,
             group_from_here: None,
             broadcast: None,
-            whole: true,
+            is_complete: true,
         };
 
         if interface.nic.joins {
@@ -93,21 +95,21 @@ impl InterfaceSockets {
                     interface.group = Some(sender);
                 }
                 Err(error) => {
-                    interface.whole = false;
+                    interface.is_complete = false;
                     warn("multicast", &error);
                 }
             }
         }
         if let Err(error) = interface.open_address(network) {
-            interface.whole = false;
+            interface.is_complete = false;
             warn("unicast and broadcast", &error);
         }
         interface
     }
 
-    /// Opens the group's socket, which receives what is sent to the group on this interface only. It is bound to the
-    /// group's address, and IP_MULTICAST_ALL is off: otherwise Linux delivers the datagrams of every group that any
-    /// socket of the host has joined.
+    /// Opens the group's socket, which receives what is sent to the group on this interface only.
+    /// It is bound to the group's address, and IP_MULTICAST_ALL is off: otherwise Linux delivers
+    /// the datagrams of every group that any socket of the host has joined.
     fn open_group(&self, network: &Network) -> io::Result<(Receiver, Sender)> {
         let (socket, group) = match self.nic.address {
             IpAddr::V4(address) => {
@@ -135,19 +137,19 @@ impl InterfaceSockets {
         Ok((
             Receiver {
                 socket: socket.try_clone()?,
-                way: Way::Group,
+                mode: DeliveryMode::Group,
             },
             Sender { socket, to: group },
         ))
     }
 
-    /// Opens one socket for datagrams to this address alone, which also sends from it, and one for broadcasts to its
-    /// network.
+    /// Opens a unicast socket on this address, which is also used for sending, and a socket for
+    /// broadcasts to its network.
     fn open_address(&mut self, network: &Network) -> io::Result<()> {
         let socket = shared(self.at(network.port))?;
         self.receivers.push(Receiver {
             socket: socket.try_clone()?.into(),
-            way: Way::Direct,
+            mode: DeliveryMode::Direct,
         });
         match self.nic.address {
             IpAddr::V4(_) => {
@@ -155,11 +157,11 @@ impl InterfaceSockets {
                     return Ok(());
                 };
                 let to = SocketAddr::from((broadcast, network.port));
-                // Without this, the system answers EACCES.
+                // Without this, sending fails with EACCES.
                 socket.set_broadcast(true)?;
                 self.receivers.push(Receiver {
                     socket: shared(to)?.into(),
-                    way: Way::Broadcast,
+                    mode: DeliveryMode::Broadcast,
                 });
                 self.broadcast = Some(Sender {
                     socket: socket.into(),
@@ -200,8 +202,8 @@ impl InterfaceSockets {
     }
 }
 
-/// Opens a socket whose address other processes of this machine may use as well. Without SO_REUSEADDR, the second peer
-/// would get EADDRINUSE.
+/// Opens a socket whose address other processes of this machine may use as well. Without
+/// SO_REUSEADDR, the second peer would get EADDRINUSE.
 fn shared(address: SocketAddr) -> io::Result<Socket> {
     let socket = socket(address)?;
     socket.set_reuse_address(true)?;
@@ -225,19 +227,19 @@ fn socket(address: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// The sockets that only this peer uses, on one port in both families. There is no IPv6 socket if the system has no
-/// IPv6.
-pub(super) struct Own {
+/// This peer's private sockets, on the same port for IPv4 and IPv6. The IPv6 socket is absent if
+/// the system does not support IPv6.
+pub(super) struct UnicastSockets {
     pub(super) port: u16,
     pub(super) v4: UdpSocket,
     pub(super) v6: Option<UdpSocket>,
 }
 
-impl Own {
+impl UnicastSockets {
     /// Opens the sockets.
     ///
     /// # Errors
-    /// The error of the system when no IPv4 socket can be opened.
+    /// Fails if no IPv4 socket can be opened.
     pub(super) fn open() -> io::Result<Self> {
         let bind = |address: SocketAddr| -> io::Result<UdpSocket> {
             let socket = socket(address)?;
@@ -280,8 +282,8 @@ impl Own {
 /// Which network interfaces discovery uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Interfaces {
-    /// All interfaces that are up and not point-to-point. The loopback interface is used only if no other one is
-    /// usable.
+    /// All interfaces that are up and not point-to-point. The loopback interface is used only if no
+    /// other one is usable.
     #[default]
     All,
     /// The interfaces with these names, of any kind, if they are up.
@@ -296,8 +298,8 @@ pub(super) struct Nic {
     pub(super) address: IpAddr,
     /// The directed broadcast address of the IPv4 network, if it has one.
     pub(super) broadcast: Option<Ipv4Addr>,
-    /// Whether this address joins the multicast group: every IPv4 address does, but only one IPv6 address of each
-    /// interface, because further ones would receive everything again.
+    /// Whether this address joins the multicast group. Every IPv4 address does, but only one IPv6
+    /// address per interface, because additional ones would receive duplicates.
     pub(super) joins: bool,
 }
 
@@ -320,8 +322,8 @@ pub(super) fn choose(all: Vec<Interface>, wanted: &Interfaces) -> Vec<Nic> {
     let mut nics: Vec<Nic> = usable.into_iter().map(nic).collect();
     nics.sort();
     nics.dedup();
-    // Any one IPv6 address is enough, because the group is joined by the number of the interface. In IPv4, each network
-    // of an interface must be addressed from its own address.
+    // One IPv6 address is enough, because the group is joined by interface index. With IPv4, each
+    // of an interface's networks must be reached from its own address.
     let mut joined = BTreeSet::new();
     for nic in &mut nics {
         nic.joins = nic.address.is_ipv4() || joined.insert(nic.index);

@@ -10,9 +10,9 @@ use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, MachineName, Presence};
 
 use super::*;
-use crate::membership::Why;
+use crate::membership::GoneReason;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A replacement for the owner of the links, which records the notices that it receives.
 #[derive(Default)]
@@ -93,26 +93,26 @@ fn host(seed: u8, network: Network, static_peers: Vec<SocketAddr>) -> Host {
 }
 
 impl Host {
-    async fn census(&self) -> Census {
-        self.discovery.send(GetCensus).await.unwrap()
+    async fn peer_list(&self) -> PeerList {
+        self.discovery.send(GetPeerList).await.unwrap()
     }
 
-    /// Requests the census until the condition holds.
-    async fn until(&self, what: &str, holds: impl Fn(&Census) -> bool) -> Census {
-        let end = Instant::now() + PATIENCE;
+    /// Polls the peer list until the condition holds.
+    async fn until(&self, what: &str, holds: impl Fn(&PeerList) -> bool) -> PeerList {
+        let end = Instant::now() + TEST_TIMEOUT;
         loop {
-            let census = self.census().await;
-            if holds(&census) {
-                return census;
+            let peer_list = self.peer_list().await;
+            if holds(&peer_list) {
+                return peer_list;
             }
-            assert!(Instant::now() < end, "not in time: {what}; {census:?}");
+            assert!(Instant::now() < end, "not in time: {what}; {peer_list:?}");
             tokio::task::yield_now().await;
         }
     }
 }
 
-fn sees(census: &Census, host: &Host) -> bool {
-    census
+fn sees(peer_list: &PeerList, host: &Host) -> bool {
+    peer_list
         .peers
         .iter()
         .any(|peer| peer.fingerprint == host.name)
@@ -146,12 +146,12 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
         .collect();
     for one in &hosts {
         let others = || hosts.iter().filter(|other| other.name != one.name);
-        let census = one
-            .until("all see all", |census| {
-                others().all(|other| sees(census, other))
+        let peer_list = one
+            .until("all see all", |peer_list| {
+                others().all(|other| sees(peer_list, other))
             })
             .await;
-        assert!(!sees(&census, one));
+        assert!(!sees(&peer_list, one));
         let told = one.registry.send(Told).await.unwrap();
         let dials = |other: &Host| {
             told.iter()
@@ -172,8 +172,8 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
         })
         .await
         .unwrap();
-    let changed = |census: &Census| {
-        census.peers.iter().any(|peer| {
+    let changed = |peer_list: &PeerList| {
+        peer_list.peers.iter().any(|peer| {
             let label = Label {
                 name: MachineName::new("alpha"),
                 pairing: true,
@@ -187,14 +187,14 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
     third.until("the change is heard", changed).await;
     first.discovery.send(StopDiscovery).await.unwrap();
     second
-        .until("the first is gone", |census| !sees(census, first))
+        .until("the first is gone", |peer_list| !sees(peer_list, first))
         .await;
     let told = second.registry.send(Told).await.unwrap();
     assert!(told.contains(&Notice::Gone {
         fingerprint: first.name,
-        why: Why::Goodbye
+        why: GoneReason::Goodbye
     }));
-    assert!(sees(&second.census().await, third));
+    assert!(sees(&second.peer_list().await, third));
 }
 
 #[actix_rt::test]
@@ -202,7 +202,7 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
     let port = reserved_udp_port();
     let one = host(11, on_loopback(port), Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
     let mut forged = announcement(12, 1);
     forged[DATAGRAM_SIZE - 1] ^= 1;
     let mut altered = announcement(12, 1);
@@ -216,40 +216,42 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
     ] {
         stranger.send_to(bytes, own).unwrap();
     }
-    // Forged in this machine's name: it counts as an echo, because only the key it names is compared.
+    // Forged in this machine's name: it counts as an echo, because only the key it names is
+    // compared.
     stranger.send_to(&announcement(11, 99), own).unwrap();
-    let census = one
+    let peer_list = one
         .until("all are read", |c| c.heard.forged + c.heard.malformed >= 5)
         .await;
     assert_eq!(
         (
-            census.heard.forged,
-            census.heard.malformed,
-            census.heard.good
+            peer_list.heard.forged,
+            peer_list.heard.malformed,
+            peer_list.heard.good
         ),
         (2, 3, 0)
     );
-    assert!(census.peers.is_empty());
-    // The daemon still works and accepts datagrams that are signed correctly. A replay has no effect.
+    assert!(peer_list.peers.is_empty());
+    // The daemon still works and accepts datagrams that are signed correctly. A replay has no
+    // effect.
     for _ in 0..3 {
         stranger.send_to(&announcement(12, 7), own).unwrap();
         stranger.send_to(&announcement(12, 6), own).unwrap();
     }
-    let census = one
+    let peer_list = one
         .until("all are handled", |c| {
             c.counters.replayed + c.counters.duplicate == 5
         })
         .await;
-    assert_eq!(census.peers.len(), 1);
-    assert_eq!(census.peers[0].presence.sequence, 7);
+    assert_eq!(peer_list.peers.len(), 1);
+    assert_eq!(peer_list.peers[0].presence.sequence, 7);
 }
 
-/// Regression (amplification): with a forged source address, nobody can make a machine send more to a victim than was sent
-/// to the host.
+/// Regression (amplification): with a forged source address, nobody can make a machine send more to
+/// a victim than was sent to the host.
 #[actix_rt::test]
 async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
     let one = host(15, on_loopback(reserved_udp_port()), Vec::new());
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
     let bind = async || {
         tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
             .await
@@ -282,7 +284,7 @@ async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
         .await
         .unwrap();
     let mut buffer = [0; 2000];
-    let reply = tokio::time::timeout(PATIENCE, stranger.recv(&mut buffer)).await;
+    let reply = tokio::time::timeout(TEST_TIMEOUT, stranger.recv(&mut buffer)).await;
     let length = reply.expect("a reply in time").unwrap();
     assert!(
         length <= DATAGRAM_SIZE,
@@ -307,12 +309,14 @@ async fn peers_without_a_common_group_find_each_other_by_a_static_address() {
         on_loopback(here),
         vec![SocketAddr::from((Ipv4Addr::LOCALHOST, there))],
     );
-    other.until("it is told", |census| sees(census, &one)).await;
-    one.until("it is answered", |census| sees(census, &other))
+    other
+        .until("it is told", |peer_list| sees(peer_list, &one))
+        .await;
+    one.until("it is answered", |peer_list| sees(peer_list, &other))
         .await;
     one.discovery.send(StopDiscovery).await.unwrap();
     other
-        .until("it is told of the end", |census| !sees(census, &one))
+        .until("it is told of the end", |peer_list| !sees(peer_list, &one))
         .await;
 }
 
@@ -324,16 +328,18 @@ async fn a_missing_interface_is_not_an_error() {
     };
     let one = host(31, network, Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
     stranger.send_to(&announcement(32, 1), own).unwrap();
-    one.until("it hears all the same", |census| census.peers.len() == 1)
-        .await;
+    one.until("it hears all the same", |peer_list| {
+        peer_list.peers.len() == 1
+    })
+    .await;
 }
 
 #[actix_rt::test]
 async fn a_flood_half_of_it_forged_delays_nothing_on_the_arbiter() {
     let one = host(41, on_loopback(reserved_udp_port()), Vec::new());
-    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
+    let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.peer_list().await.unicast_port));
     let flood = std::thread::spawn(move || {
         let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let good: Vec<_> = (50..82).map(|seed| announcement(seed, 1)).collect();
@@ -352,14 +358,14 @@ async fn a_flood_half_of_it_forged_delays_nothing_on_the_arbiter() {
         }
     });
     let mut longest = Duration::ZERO;
-    let mut census = one.census().await;
-    while !flood.is_finished() || census.heard.good == 0 {
+    let mut peer_list = one.peer_list().await;
+    while !flood.is_finished() || peer_list.heard.good == 0 {
         let before = Instant::now();
         actix_rt::time::sleep(Duration::from_millis(1)).await;
-        census = one.census().await;
+        peer_list = one.peer_list().await;
         longest = longest.max(before.elapsed());
     }
     flood.join().unwrap();
-    println!("longest pause {longest:?}; {:?}", census.heard);
+    println!("longest pause {longest:?}; {:?}", peer_list.heard);
     assert!(longest < Duration::from_secs(1), "{longest:?}");
 }

@@ -14,25 +14,25 @@ use flotilla_messages::datagram::MAX_DATAGRAM_BYTES;
 use flotilla_messages::{Datagram, DatagramError};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::sockets::{InterfaceSockets, Network, Nic, Own, choose};
-use crate::membership::{Destination, Way};
+use super::sockets::{InterfaceSockets, Network, Nic, UnicastSockets, choose};
+use crate::membership::{DeliveryMode, Destination};
 
-/// Maximum number of datagrams that may wait to be sent.
+/// Maximum number of datagrams queued for sending.
 const QUEUE: usize = 256;
-/// Maximum number of datagrams read from one socket before the others have their turn.
-const AT_A_TIME: usize = 32;
+/// Maximum number of datagrams read from one socket before moving on to the next.
+const MAX_READS_PER_SOCKET: usize = 32;
 /// How often the list of interfaces is read.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// Announcements are also broadcast on an interface if no datagram of another machine arrived there through the group for
-/// this long.
-const GROUP_SILENT: Duration = Duration::from_secs(900);
+const INTERFACE_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// Announcements are also broadcast on an interface that has received no multicast from another
+/// machine for this long.
+const MULTICAST_SILENCE: Duration = Duration::from_secs(900);
 
-/// A datagram with a good signature, as it was received.
+/// A received datagram with a valid signature.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Received {
     pub(super) datagram: Datagram,
     pub(super) from: SocketAddr,
-    pub(super) way: Way,
+    pub(super) mode: DeliveryMode,
 }
 
 /// A datagram to be sent.
@@ -44,15 +44,16 @@ struct OutgoingDatagram {
 /// Counters of received datagrams, since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DatagramCounters {
-    /// Datagrams with a good signature.
+    /// Datagrams with a valid signature.
     pub good: u64,
-    /// This peer's own datagrams that came back, recognized by the key and boot they name, without verification.
+    /// Echoes of this peer's datagrams, recognized by their key and boot number without
+    /// verification.
     pub own: u64,
-    /// Datagrams of another program or version, truncated, or with impossible fields.
+    /// Datagrams from another program or version, truncated, or with invalid fields.
     pub malformed: u64,
-    /// Datagrams with a wrong signature.
+    /// Datagrams with an invalid signature.
     pub forged: u64,
-    /// Good datagrams dropped because earlier ones were not processed yet.
+    /// Valid datagrams that were dropped because the actor's mailbox was full.
     pub dropped: u64,
 }
 
@@ -66,7 +67,7 @@ impl SharedCounters {
     }
 }
 
-/// The handle of the thread. Dropping it sends what is queued, ends the thread and waits for its end.
+/// A handle to the thread. Dropping it flushes the send queue, then stops and joins the thread.
 pub(super) struct UdpThread {
     /// The UDP port that only this peer uses.
     pub(super) unicast_port: u16,
@@ -75,16 +76,16 @@ pub(super) struct UdpThread {
     thread: Option<JoinHandle<()>>,
 }
 
-/// The thread has ended.
+/// The thread has exited.
 #[derive(Debug)]
 pub(super) struct ThreadEnded;
 
 impl UdpThread {
-    /// Opens this peer's own sockets and starts the thread, which opens the sockets of the interfaces. `deliver`
-    /// returns whether it had room, and must not block.
+    /// Opens this peer's private sockets and spawns the thread, which opens the interfaces'
+    /// sockets. `deliver` must not block, and returns whether the datagram was accepted.
     ///
     /// # Errors
-    /// The error of the system when there are no sockets, pipes or threads left.
+    /// Fails if a socket, pipe or thread cannot be created.
     pub(super) fn start(
         network: Network,
         own_key: VerifyingKey,
@@ -92,7 +93,7 @@ impl UdpThread {
         counters: SharedCounters,
         deliver: impl Fn(Received) -> bool + Send + 'static,
     ) -> io::Result<Self> {
-        let own = Own::open()?;
+        let own = UnicastSockets::open()?;
         let unicast_port = own.port;
         let (waiting, waking) = io::pipe()?;
         let (orders, queue) = sync_channel(QUEUE);
@@ -103,7 +104,7 @@ impl UdpThread {
             counters,
             deliver,
         };
-        let mut thread = Loop {
+        let mut thread = UdpLoop {
             own,
             interfaces: Vec::new(),
             addresses: BTreeSet::new(),
@@ -129,11 +130,11 @@ impl UdpThread {
     /// Queues a datagram. It is dropped if the queue is full: the next announcement repeats it.
     ///
     /// # Errors
-    /// [`ThreadEnded`] when the thread has ended, which it never does by itself.
+    /// Returns [`ThreadEnded`] if the thread has exited, which it normally never does.
     pub(super) fn send(&self, to: Destination, bytes: Vec<u8>) -> Result<(), ThreadEnded> {
         let mut wake = self.wake.as_ref().ok_or(ThreadEnded)?;
         match self.orders.try_send(OutgoingDatagram { to, bytes }) {
-            // The pipe has room for far more bytes than the queue has for datagrams.
+            // This cannot block: the pipe holds far more bytes than the queue holds datagrams.
             Ok(()) => wake.write_all(&[0]).map_err(|_| ThreadEnded),
             Err(TrySendError::Full(_)) => Ok(()),
             Err(TrySendError::Disconnected(_)) => Err(ThreadEnded),
@@ -161,17 +162,19 @@ struct Receiving<F> {
 }
 
 impl<F: Fn(Received) -> bool> Receiving<F> {
-    /// Reads up to [`AT_A_TIME`] datagrams. Calls `good` with the sender of each good one.
-    fn read(&self, socket: &UdpSocket, way: Way, mut good: impl FnMut(IpAddr)) {
+    /// Reads up to [`MAX_READS_PER_SOCKET`] datagrams. Calls `good` with the sender of each valid
+    /// one.
+    fn read(&self, socket: &UdpSocket, mode: DeliveryMode, mut good: impl FnMut(IpAddr)) {
         // One byte more than the largest datagram, so that a longer one is recognized.
         let mut buffer = [0; MAX_DATAGRAM_BYTES + 1];
-        for _ in 0..AT_A_TIME {
-            // Errors of earlier sends, for example to a closed port, are reported here and do not concern this read.
+        for _ in 0..MAX_READS_PER_SOCKET {
+            // Errors from earlier sends, for example to a closed port, surface here and can be
+            // ignored.
             let Ok((length, from)) = socket.recv_from(&mut buffer) else {
                 return;
             };
             let bytes = &buffer[..length];
-            if Datagram::names(bytes, &self.own_key, self.own_boot) {
+            if Datagram::claims_issuer(bytes, &self.own_key, self.own_boot) {
                 self.counters.lock().own += 1;
                 continue;
             }
@@ -182,7 +185,7 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
                     if !(self.deliver)(Received {
                         datagram,
                         from,
-                        way,
+                        mode,
                     }) {
                         self.counters.lock().dropped += 1;
                     }
@@ -196,16 +199,19 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
     }
 }
 
-struct Loop<F> {
-    own: Own,
+struct UdpLoop<F> {
+    own: UnicastSockets,
     interfaces: Vec<InterfaceSockets>,
-    /// All addresses of this machine that discovery uses. A datagram from one of them did not cross a network.
+    /// All addresses of this machine that discovery uses. A datagram from one of them did not cross
+    /// a network.
     addresses: BTreeSet<IpAddr>,
-    /// When the last datagram of another machine arrived through the group, by interface index.
+    /// When the last multicast from another machine arrived, by interface index.
     group_heard: BTreeMap<u32, Instant>,
-    /// The last datagram sent to all, for interfaces that come up: the next announcement may be minutes away.
+    /// The last datagram sent to everyone. It is repeated on new interfaces, since the next
+    /// announcement may be minutes away.
     last: Option<Vec<u8>>,
-    /// The last warning about each purpose of an interface, so that it is logged only once.
+    /// The last error logged for each subject, such as multicast on one interface, so that it is
+    /// logged only once.
     warned: BTreeMap<String, String>,
     network: Network,
     queue: Receiver<OutgoingDatagram>,
@@ -213,29 +219,29 @@ struct Loop<F> {
     receiving: Receiving<F>,
 }
 
-impl<F: Fn(Received) -> bool> Loop<F> {
+impl<F: Fn(Received) -> bool> UdpLoop<F> {
     fn run(&mut self) {
         self.refresh_interfaces();
-        let mut next_look = Instant::now() + LOOK_AGAIN;
+        let mut next_refresh = Instant::now() + INTERFACE_REFRESH_INTERVAL;
         loop {
-            let (on, readable) = self.wait(next_look);
-            // Sends first, so that a flood cannot keep this peer from announcing itself.
+            let (keep_running, readable) = self.wait(next_refresh);
+            // Send first, so that a flood cannot keep this peer from announcing itself.
             while let Ok(order) = self.queue.try_recv() {
                 self.send(&order);
             }
-            if !on {
+            if !keep_running {
                 return;
             }
             self.read(&readable);
-            if Instant::now() >= next_look {
+            if Instant::now() >= next_refresh {
                 self.refresh_interfaces();
-                next_look = Instant::now() + LOOK_AGAIN;
+                next_refresh = Instant::now() + INTERFACE_REFRESH_INTERVAL;
             }
         }
     }
 
-    /// Waits until there is something to do. Returns whether to go on, and which sockets are readable, in the order of
-    /// [`Self::read`].
+    /// Waits until there is something to do. Returns whether to keep running, and which sockets are
+    /// readable, in the order that [`Self::read`] expects.
     fn wait(&mut self, until: Instant) -> (bool, Vec<bool>) {
         let left = until.saturating_duration_since(Instant::now());
         let timeout = Timespec::try_from(left).ok();
@@ -252,14 +258,14 @@ impl<F: Fn(Received) -> bool> Loop<F> {
         polled
             .extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)));
         if let Err(error) = poll(&mut polled, timeout.as_ref()) {
-            // An interrupted poll counts as nothing to read.
+            // Treat an interrupted poll as having nothing to read.
             log::debug!("cannot poll the UDP sockets: {error}");
         }
         let mut events = polled.iter().map(|fd| !fd.revents().is_empty());
         let woken = events.next().unwrap_or(false);
         let readable = events.collect();
-        let on = !woken || matches!(self.waiting.read(&mut [0; QUEUE]), Ok(1..));
-        (on, readable)
+        let keep_running = !woken || matches!(self.waiting.read(&mut [0; QUEUE]), Ok(1..));
+        (keep_running, readable)
     }
 
     fn read(&mut self, readable: &[bool]) {
@@ -267,17 +273,20 @@ impl<F: Fn(Received) -> bool> Loop<F> {
         let mut ready = || readable.next().unwrap_or(false);
         for socket in [&self.own.v4].into_iter().chain(&self.own.v6) {
             if ready() {
-                self.receiving.read(socket, Way::Direct, |_| ());
+                self.receiving.read(socket, DeliveryMode::Direct, |_| ());
             }
         }
         for interface in &self.interfaces {
             for receiver in &interface.receivers {
                 if ready() {
-                    self.receiving.read(&receiver.socket, receiver.way, |from| {
-                        if receiver.way == Way::Group && !self.addresses.contains(&from) {
-                            self.group_heard.insert(interface.nic.index, Instant::now());
-                        }
-                    });
+                    self.receiving
+                        .read(&receiver.socket, receiver.mode, |from| {
+                            if receiver.mode == DeliveryMode::Group
+                                && !self.addresses.contains(&from)
+                            {
+                                self.group_heard.insert(interface.nic.index, Instant::now());
+                            }
+                        });
                 }
             }
         }
@@ -300,7 +309,7 @@ impl<F: Fn(Received) -> bool> Loop<F> {
         }
     }
 
-    /// Sends a datagram to all through the interfaces from index `first` on.
+    /// Sends a datagram to everyone, on the interfaces starting at index `first`.
     fn send_to_all(&mut self, first: usize, bytes: &[u8], ipv6_too: bool, broadcast_too: bool) {
         let mut results = Vec::new();
         let with_v4: BTreeSet<u32> = self
@@ -312,7 +321,8 @@ impl<F: Fn(Received) -> bool> Loop<F> {
         for (place, interface) in self.interfaces.iter().enumerate().skip(first) {
             let Nic { index, address, .. } = interface.nic;
             let family_is_used = address.is_ipv4() || ipv6_too || !with_v4.contains(&index);
-            // The address that a peer hears first is the one that it dials.
+            // Send from the global address first, because a peer dials the address that it sees
+            // first.
             if family_is_used {
                 for group in interface.group_from_here.iter().chain(&interface.group) {
                     results.push((place, "multicast", group.send(bytes)));
@@ -321,7 +331,7 @@ impl<F: Fn(Received) -> bool> Loop<F> {
             let group_is_silent = self
                 .group_heard
                 .get(&index)
-                .is_none_or(|at| at.elapsed() > GROUP_SILENT);
+                .is_none_or(|at| at.elapsed() > MULTICAST_SILENCE);
             if let Some(broadcast) = &interface.broadcast
                 && (broadcast_too || group_is_silent)
             {
@@ -339,15 +349,15 @@ impl<F: Fn(Received) -> bool> Loop<F> {
                 }
                 Err(error) => {
                     // The sockets are opened again the next time that the interfaces are listed.
-                    interface.whole = false;
+                    interface.is_complete = false;
                     warn(&mut self.warned, about, &error);
                 }
             }
         }
     }
 
-    /// Opens sockets for addresses that are new or had missing sockets, and closes those of addresses that no longer
-    /// exist.
+    /// Opens sockets for addresses that are new or had missing sockets, and closes those of
+    /// addresses that no longer exist.
     fn refresh_interfaces(&mut self) {
         let nics = match if_addrs::get_if_addrs() {
             Ok(all) => choose(all, &self.network.interfaces),
@@ -361,7 +371,7 @@ impl<F: Fn(Received) -> bool> Loop<F> {
             warn(&mut self.warned, "network interfaces".into(), &error);
         }
         self.interfaces
-            .retain(|interface| interface.whole && nics.contains(&interface.nic));
+            .retain(|interface| interface.is_complete && nics.contains(&interface.nic));
         // New addresses come last, so that the last announcement is repeated only on them.
         let (known, new): (Vec<&Nic>, _) = nics
             .iter()
@@ -379,7 +389,7 @@ impl<F: Fn(Received) -> bool> Loop<F> {
             let interface = InterfaceSockets::open(nic.clone(), &self.network, |what, error| {
                 warn(warned, about(nic, what), error);
             });
-            if interface.whole {
+            if interface.is_complete {
                 log::info!("discovery uses {} ({})", nic.name, nic.address);
             }
             self.interfaces.push(interface);
@@ -401,9 +411,11 @@ fn about(nic: &Nic, what: &str) -> String {
 
 /// Logs a failure once, until its error changes.
 fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error) {
-    /// More than any host needs. If a machine's addresses keep changing, warnings are repeated.
+    /// The maximum number of warnings remembered, which is more than any host should need. It is
+    /// reached only if a machine's addresses keep changing, and warnings are then repeated.
     const MAX_WARNINGS: usize = 1024;
-    // A new IPv6 address cannot be used until the system knows that no other machine has it.
+    // A new IPv6 address is unusable until duplicate address detection has finished, so this error
+    // is expected and logged at info level only.
     let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
     let error = error.to_string();
     if warned.get(&about) != Some(&error) {

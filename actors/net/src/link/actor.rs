@@ -1,4 +1,4 @@
-//! The actor of a link, around the link's core.
+//! The link actor, which drives a [`LinkCore`] over one connection.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::{
-    Codec, EncodeError, Farewell, Greeting, Hello, Limits, Packet, Refused,
+    CloseReason, Codec, EncodeError, Greeting, Hello, Limits, Packet, Refused,
 };
 use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use serde::Serialize;
@@ -45,18 +45,18 @@ pub struct Settings {
     pub timing: Timing,
     /// The size limits of a frame after Hello.
     pub limits: Limits,
-    /// Maximum number of bytes that may wait to be sent to one peer. A link with more is closed.
+    /// Maximum number of bytes queued for sending to one peer. A link that exceeds it is closed.
     pub outgoing: usize,
     /// Counts the open connections of these links.
     pub open: Open,
-    /// What is remembered of earlier links.
+    /// Records of earlier links.
     pub records: LinkRecords,
-    /// The level at which the log records that a link is up or has ended.
+    /// The log level for a link opening or closing.
     pub level: log::Level,
 }
 
 impl Settings {
-    /// The default settings: up to 16 MiB may wait, and each link is logged at info level.
+    /// Returns the default settings: a 16 MiB send queue, and logging at info level.
     pub fn new(hello: Hello) -> Self {
         Self {
             hello,
@@ -70,18 +70,19 @@ impl Settings {
     }
 }
 
-/// An event of a link, sent to its owner. After a message, the link reads on only once the owner has handled it.
+/// A [`LinkEvent`] with the id of its link, sent to the link's owner. After a message, the link
+/// resumes reading only once the owner has handled it.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct LinkNews<M: WireMessage> {
-    /// The link of the event.
+pub struct LinkUpdate<M: WireMessage> {
+    /// The link that emitted the event.
     pub link: LinkId,
     /// The event itself.
     pub what: LinkEvent<M>,
 }
 
-/// An event of a link. The sequence is one `Up`, then any events, then one `Ended`. A dialled link may skip `Up`. An
-/// accepted link that never sent Hello emits no event at all.
+/// An event of a link. The sequence is one `Up`, then any events, then one `Ended`. A dialled link
+/// may skip `Up`. An accepted link that never sent Hello emits no event at all.
 pub enum LinkEvent<M: WireMessage> {
     /// Both ends have sent Hello.
     Up(Box<Established<M>>),
@@ -97,11 +98,12 @@ pub enum LinkEvent<M: WireMessage> {
 
 /// A link that is up.
 pub struct Established<M: WireMessage> {
-    /// The link's actor: takes [`SendMessage`], [`WaitForCapacity`], [`ChangeOwner`] and [`Close`].
+    /// The link's actor, which accepts [`SendMessage`], [`WaitForCapacity`], [`ChangeOwner`] and
+    /// [`Close`].
     pub link: Addr<Link<M>>,
     /// The other end's address, see [`Endpoint::address`].
     pub address: SocketAddr,
-    /// The public key whose possession the peer proved.
+    /// The peer's public key, authenticated by the handshake.
     pub key: VerifyingKey,
     /// The fingerprint of that key.
     pub peer: Fingerprint,
@@ -120,40 +122,40 @@ pub struct Established<M: WireMessage> {
 #[rtype(result = "Result<(), SendMessageError>")]
 pub struct SendMessage<M: WireMessage>(pub M);
 
-/// Waits until at most this many bytes wait to be sent, or the link is over. A sender of large messages should send
-/// this before each one. The answer is the number of bytes that still wait.
+/// Waits until at most this many bytes are queued for sending, or the link is over. Send this
+/// before each large message for backpressure. Returns the number of bytes still queued.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "usize")]
 pub struct WaitForCapacity(pub usize);
 
-/// Asks [`LinkCore::is_overdue`].
+/// Queries [`LinkCore::is_overdue`].
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "bool")]
 pub struct IsOverdue;
 
-/// Changes the link's owner: later events are sent to the new one. An event that is already on its way reaches the
-/// previous owner, which must forward it.
+/// Changes the link's owner, so that later events are sent to the new one. An event that is already
+/// in flight reaches the previous owner, which must forward it.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct ChangeOwner<M: WireMessage>(pub Recipient<LinkNews<M>>);
+pub struct ChangeOwner<M: WireMessage>(pub Recipient<LinkUpdate<M>>);
 
-/// Allows a peer whose key is not trusted to send more than one message, all as small as the first. Does not change what
-/// a trusted peer may send.
+/// Allows a peer whose key is not trusted to send more than one message, all as small as the first.
+/// Does not change what a trusted peer may send.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "()")]
 pub struct AllowMessages {
-    /// Number of further messages.
+    /// Number of additional messages.
     pub messages: u8,
     /// The remaining lifetime of the link.
     pub time: Duration,
 }
 
-/// Closes the link in order: queued messages are still sent, then Bye.
+/// Closes the link gracefully: sends the queued messages, then Bye.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Close {
     /// The reason, shown to users at the other end.
-    pub reason: Farewell,
+    pub reason: CloseReason,
 }
 
 /// Why a message cannot be sent.
@@ -165,7 +167,7 @@ pub enum SendMessageError {
     /// The message does not fit in a frame.
     #[error(transparent)]
     Frame(#[from] EncodeError),
-    /// More than [`Settings::outgoing`] bytes wait for the peer, so the link is closed.
+    /// More than [`Settings::outgoing`] bytes are queued for the peer, so the link is closed.
     #[error("the peer is not reading")]
     Crowded,
 }
@@ -181,12 +183,12 @@ pub struct Link<M: WireMessage> {
     outgoing: Rc<Outgoing>,
     securing: Option<Securing>,
     secured: Option<(VerifyingKey, Fingerprint, [u8; 32])>,
-    /// The allowance of the peer's key when the handshake ended.
+    /// The allowance of the peer's key at the end of the handshake.
     allowance: Allowance,
     place: Option<Rc<Place>>,
-    owner: Recipient<LinkNews<M>>,
-    owner_knows: bool,
-    /// Somebody besides the owner who is told the end.
+    owner: Recipient<LinkUpdate<M>>,
+    is_known_to_owner: bool,
+    /// Notified when the link ends, in addition to the owner.
     pub(super) witness: Option<oneshot::Sender<End>>,
     /// The message on its way from the reader through the core to the owner.
     arriving: Option<M>,
@@ -195,15 +197,15 @@ pub struct Link<M: WireMessage> {
 }
 
 impl<M: WireMessage> Link<M> {
-    /// Starts a link to this address. With `expected`, only a peer with this key is accepted. The owner is always
-    /// notified of the link's end.
+    /// Starts a link to this address. With `expected`, only a peer with this key is accepted. The
+    /// owner is always notified of the link's end.
     pub fn dial(
         id: u64,
         address: impl Into<Endpoint>,
         expected: Option<Fingerprint>,
         tls: &Tls,
         settings: Rc<Settings>,
-        owner: Recipient<LinkNews<M>>,
+        owner: Recipient<LinkUpdate<M>>,
     ) -> Addr<Self> {
         let address = address.into();
         let securing = dialled(address.clone(), expected, tls);
@@ -220,8 +222,8 @@ impl<M: WireMessage> Link<M> {
         .start()
     }
 
-    /// Creates a link whose handshake is in progress. It must be started in the arbiter whose reactor the stream
-    /// belongs to.
+    /// Creates a link whose handshake is in progress. It must be started in the arbiter whose
+    /// reactor the stream belongs to.
     pub(super) fn new(
         id: LinkId,
         address: Endpoint,
@@ -229,7 +231,7 @@ impl<M: WireMessage> Link<M> {
         admission: Admission,
         settings: Rc<Settings>,
         place: Option<Rc<Place>>,
-        owner: Recipient<LinkNews<M>>,
+        owner: Recipient<LinkUpdate<M>>,
     ) -> Self {
         Self {
             id,
@@ -244,7 +246,7 @@ impl<M: WireMessage> Link<M> {
             allowance: Allowance::OneMessage,
             place,
             owner,
-            owner_knows: matches!(id, LinkId::Dialled(_)),
+            is_known_to_owner: matches!(id, LinkId::Dialled(_)),
             witness: None,
             arriving: None,
             timer: Timer::default(),
@@ -278,7 +280,7 @@ impl<M: WireMessage> Link<M> {
         );
         let link = context.address();
         match self.place.clone() {
-            // A connection that is refused below stays half-open while it is being closed.
+            // A connection that is rejected below stays half-open while it is being closed.
             Some(place) => actix_rt::spawn(async move {
                 if let Err(end) = place.until_evicted(pump).await {
                     link.do_send(InboundFrame::Broke(end));
@@ -287,7 +289,7 @@ impl<M: WireMessage> Link<M> {
             None => actix_rt::spawn(pump),
         };
         let Some(allowance) = self.admission.allowance(peer) else {
-            // The key was still trusted in the handshake, a moment ago.
+            // The key lost trust just after the handshake checked it.
             self.refuse("key not trusted".into(), context);
             return;
         };
@@ -301,7 +303,7 @@ impl<M: WireMessage> Link<M> {
         }
     }
 
-    /// Refuses a link before this end has sent Hello.
+    /// Rejects a link before this end has sent Hello.
     fn refuse(&mut self, reason: String, context: &mut Context<Self>) {
         let their_version = self.settings.hello.versions;
         let refused = Refused {
@@ -335,7 +337,7 @@ impl<M: WireMessage> Link<M> {
             untrusted_text(&hello.arch, NAME),
             untrusted_text(&hello.software, NAME)
         );
-        self.owner_knows = true;
+        self.is_known_to_owner = true;
         let link = context.address();
         let up = Established {
             link,
@@ -351,7 +353,7 @@ impl<M: WireMessage> Link<M> {
     }
 
     fn ended(&mut self, end: End, context: &mut Context<Self>) {
-        let last_words = matches!(
+        let flush_first = matches!(
             end,
             End::Closed(_)
                 | End::ByeByPeer(_)
@@ -359,47 +361,48 @@ impl<M: WireMessage> Link<M> {
                 | End::RefusedByPeer { .. }
                 | End::Late(_)
         );
-        self.outgoing.close(if last_words {
+        self.outgoing.close(if flush_first {
             Closing::Sent
         } else {
-            Closing::AtOnce
+            Closing::Immediately
         });
 
-        // Strangers can open any number of connections, so each way in which one of them can end is
-        // logged either at debug level or through a rate limit. Only accepted links have a place.
+        // Untrusted peers can open any number of connections, so every way in which these can end
+        // is either logged at debug level or rate-limited. Only accepted links have a `place`.
         let stranger = self.allowance == Allowance::OneMessage;
         match &self.place {
             Some(_) if end == End::Checked => log::debug!("{} ended: {end}", self.shown()),
-            Some(place) if !self.owner_knows || (stranger && !end.in_order()) => {
+            Some(place) if !self.is_known_to_owner || (stranger && !end.is_graceful()) => {
                 let peer = self.secured.map(|(_, peer, _)| peer);
                 place
                     .gate()
                     .refused(reactor_now(), self.address.clone(), peer, end.clone());
             }
-            // Anybody can make dials fail, for example by repeating a trusted peer's datagrams from another address.
+            // Rate-limit these, because anyone can make dials fail, for example by replaying a
+            // trusted peer's datagrams from another address.
             None if stranger && self.level() <= log::Level::Info => {
-                if let Some(left_out) = self
+                if let Some(suppressed) = self
                     .settings
                     .records
                     .dial_failed(reactor_now(), self.address.address().ip())
                 {
-                    log::log!(self.level(), "{} ended: {end}{left_out}", self.shown());
+                    log::log!(self.level(), "{} ended: {end}{suppressed}", self.shown());
                 }
             }
             _ => log::log!(self.level(), "{} ended: {end}", self.shown()),
         }
         if let Some(witness) = self.witness.take() {
-            // The witness may have stopped waiting.
+            // The receiver may have stopped waiting.
             let _ = witness.send(end.clone());
         }
-        if self.owner_knows {
+        if self.is_known_to_owner {
             self.emit(LinkEvent::Ended(end));
         }
         context.stop();
     }
 
-    /// Accepted links of untrusted keys are logged at debug level only, so that they cannot fill the log. Links that
-    /// this end dialled are logged at the usual level.
+    /// Accepted links of untrusted keys are logged at debug level only, so that they cannot fill
+    /// the log. Links that this end dialled are logged at the usual level.
     fn level(&self) -> log::Level {
         let stranger = self.allowance == Allowance::OneMessage && self.place.is_some();
         if stranger {
@@ -416,16 +419,17 @@ impl<M: WireMessage> Link<M> {
         }
     }
 
-    /// Sends an event to the owner with `do_send`, which has no limit. There are only a few such events per link, and
-    /// the owner shares the arbiter or opened the link. Messages are delivered by a handler that waits for the owner.
+    /// Sends an event to the owner with the unbounded `do_send`. That is safe because each link
+    /// emits only a few events this way, and the owner shares the arbiter or opened the link. Peer
+    /// messages are instead delivered by a handler that waits for the owner.
     fn emit(&self, what: LinkEvent<M>) {
-        self.owner.do_send(LinkNews {
+        self.owner.do_send(LinkUpdate {
             link: self.id,
             what,
         });
     }
 
-    /// Sends a small frame of this program. A failure to encode it is a bug in this program, and no reason to end the
+    /// Sends a small control frame. Failing to encode it is a local bug, and no reason to close the
     /// link.
     fn send<T: Serialize>(&mut self, message: &T) {
         if let Err(error) = self.frame(message) {
@@ -458,8 +462,8 @@ impl<M: WireMessage> Link<M> {
             InboundFrame::Progress => Input::Progress,
             InboundFrame::Broke(end) => Input::Broke(end),
             InboundFrame::Packet(Packet::Bye { reason }) => Input::Bye(reason),
-            InboundFrame::Packet(_) if !self.may_still_speak() => {
-                Input::Close(Farewell::Distrusted(String::new()))
+            InboundFrame::Packet(_) if !self.may_still_send() => {
+                Input::Close(CloseReason::Distrusted(String::new()))
             }
             InboundFrame::Packet(Packet::Heartbeat) => Input::Heartbeat,
             InboundFrame::Packet(Packet::Message(message)) => {
@@ -470,8 +474,9 @@ impl<M: WireMessage> Link<M> {
         self.input(input, context);
     }
 
-    /// Whether the peer may still send. Trust is checked in the handshake, and may have been withdrawn since.
-    fn may_still_speak(&self) -> bool {
+    /// Whether the peer may still send. Trust is checked in the handshake, and may have been
+    /// withdrawn since.
+    fn may_still_send(&self) -> bool {
         self.secured
             .is_some_and(|(_, peer, _)| self.admission.still_allows(peer, self.allowance))
     }
@@ -548,10 +553,10 @@ impl<M: WireMessage> Actor for Link<M> {
 }
 
 impl<M: WireMessage> Drop for Link<M> {
-    /// After a panic, nothing else would close the connection.
+    /// Closes the connection if the link is still open, which nothing else would do after a panic.
     fn drop(&mut self) {
         if !self.core.is_over() {
-            self.outgoing.close(Closing::AtOnce);
+            self.outgoing.close(Closing::Immediately);
         }
     }
 }
@@ -567,11 +572,11 @@ impl<M: WireMessage> Handler<InboundFrame<M>> for Link<M> {
         let Some(message) = self.arriving.take() else {
             return Box::pin(ready(self.next()));
         };
-        let news = LinkNews {
+        let update = LinkUpdate {
             link: self.id,
             what: LinkEvent::Message(message),
         };
-        let delivery = wrap_future::<_, Self>(self.owner.send(news));
+        let delivery = wrap_future::<_, Self>(self.owner.send(update));
         Box::pin(delivery.map(|delivered, this, context| {
             let input = match delivered {
                 Ok(()) => Input::Delivered,

@@ -1,4 +1,4 @@
-//! Turns an address or an accepted socket into a secured stream whose other end is known.
+//! Turns an address or an accepted socket into an encrypted, authenticated stream.
 
 use std::future::Future;
 use std::io;
@@ -21,7 +21,8 @@ use super::listen::connect_unix;
 use super::tls::Tls;
 use crate::Endpoint;
 
-/// The label of a value that only the two ends of a connection can compute (RFC 8446, section 7.5).
+/// The label for the TLS exporter value, which only the two ends of a connection can compute (RFC
+/// 8446, section 7.5).
 const EXPORTER: &[u8] = b"EXPORTER-flotilla-link";
 
 /// A stream of bytes, encrypted or not.
@@ -33,10 +34,10 @@ impl<T: AsyncRead + AsyncWrite + Unpin> ByteStream for T {}
 pub struct Secured {
     /// The encrypted stream.
     pub stream: Box<dyn ByteStream>,
-    /// The public key whose possession the other end proved.
+    /// The peer's public key, authenticated by the handshake.
     pub key: VerifyingKey,
-    /// A value that is unique to this connection and the same at both ends: a signature over it is valid on no other
-    /// connection.
+    /// A value that is unique to this connection and the same at both ends: a signature over it is
+    /// valid on no other connection.
     pub exporter: [u8; 32],
 }
 
@@ -67,12 +68,12 @@ impl Secured {
 /// A handshake in progress.
 pub type Securing = Pin<Box<dyn Future<Output = Result<Secured, End>>>>;
 
-/// Secures an accepted socket, unless it loses its place first.
+/// Performs the handshake on an accepted socket, unless the connection is evicted first.
 pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, place: Rc<Place>) -> Securing {
     let config = tls.server.clone();
     Box::pin(async move {
         let handshake = async {
-            // Only to look at the first byte: larger reads bypass the buffer.
+            // The buffer is only for peeking at the first byte; larger reads bypass it.
             let mut socket = BufReader::with_capacity(1, socket);
             if socket.fill_buf().await.map_err(insecure)?.is_empty() {
                 return Err(End::Checked);
@@ -115,8 +116,9 @@ async fn connect(to: &Endpoint) -> io::Result<Box<dyn ByteStream>> {
     })
 }
 
-/// Sets TCP_NODELAY, so that small frames do not wait for one another, and TCP_NOTSENT_LOWAT, so that a slow network shows
-/// in the link's own queue instead of in megabytes of the kernel's. The link also works without them.
+/// Sets TCP_NODELAY, so that small frames are not delayed, and TCP_NOTSENT_LOWAT, so that a slow
+/// network backs up into the link's queue rather than into megabytes of kernel buffer. Both are
+/// best-effort.
 pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
     if let Err(error) = socket.set_nodelay(true) {
         log::debug!("cannot set TCP_NODELAY: {error}");
@@ -128,8 +130,8 @@ pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
     Box::new(socket)
 }
 
-/// Returns the end for a failed handshake. An error that is not a TLS error comes from the network, and may be
-/// temporary.
+/// Converts a handshake error to an [`End`]. Anything other than a TLS error is a network error,
+/// and may be temporary.
 fn insecure(error: io::Error) -> End {
     if tls_error(&error).is_some() {
         End::Insecure(describe(&error))
@@ -138,14 +140,14 @@ fn insecure(error: io::Error) -> End {
     }
 }
 
-/// Describes the end of a stream on which the peer did not say Bye.
+/// The reason for a stream that closed without a Bye from the peer.
 pub const CLOSED_UNEXPECTEDLY: &str = "closed unexpectedly";
 
-/// Returns the end for a stream that failed while it was read or written.
+/// Converts a read or write error to an [`End`].
 pub fn broke(error: &io::Error) -> End {
     match tls_error(error) {
-        // With TLS 1.3 a client completes the handshake before the server has checked its key, and learns of a
-        // rejection only when it reads.
+        // With TLS 1.3 a client completes the handshake before the server has checked its key, and
+        // learns of a rejection only when it reads.
         Some(Error::AlertReceived(AlertDescription::UnknownCA)) => End::Insecure(describe(error)),
         _ => End::Cut(describe(error).to_string()),
     }
@@ -161,7 +163,7 @@ fn other_failure(why: impl ToString) -> End {
 
 fn describe(error: &io::Error) -> TlsFailure {
     TlsFailure::Other(match tls_error(error) {
-        // rustls adds an explanation for developers.
+        // Replace rustls's message, which is aimed at developers.
         _ if error.kind() == io::ErrorKind::UnexpectedEof => CLOSED_UNEXPECTEDLY.into(),
         Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
             return TlsFailure::OurKeyUnknown;

@@ -1,4 +1,4 @@
-//! The lifecycle of a link, as a state machine without clock, socket or actor.
+//! The lifecycle of a link, as a pure state machine (no clock, sockets or actors).
 //!
 //! ```text
 //!  Securing ──Secured──▶ Greeting ──Hello──▶ Up ⇄ suspected
@@ -9,7 +9,7 @@
 use std::time::{Duration, Instant};
 
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_messages::wire::{Farewell, Hello, Refused, Versions};
+use flotilla_messages::wire::{CloseReason, Hello, Refused, Versions};
 
 use super::end::{End, Stage};
 
@@ -26,12 +26,13 @@ pub struct Timing {
     pub suspected: Duration,
     /// A peer that is silent this long is lost.
     pub lost: Duration,
-    /// Maximum lifetime after Hello of a link of an untrusted key.
+    /// Maximum lifetime, after Hello, of a link with an untrusted key.
     pub stranger: Duration,
 }
 
 impl Default for Timing {
-    /// Handshake 5 s, Hello 5 s, heartbeat 1 s, suspected after 3 s, lost after 10 s, 5 s for untrusted keys.
+    /// Handshake 5 s, Hello 5 s, heartbeat 1 s, suspected after 3 s, lost after 10 s, 5 s for
+    /// untrusted keys.
     fn default() -> Self {
         Self {
             handshake: Duration::from_secs(5),
@@ -47,10 +48,10 @@ impl Default for Timing {
 /// What a peer may send on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Allowance {
-    /// Any number of messages, for any time.
+    /// Any number of messages, with no timeout.
     Full,
-    /// For untrusted keys: one message, within the size limits of a greeting and within [`Timing::stranger`]. The
-    /// link's owner may allow more of them by [`Input::Allow`].
+    /// For untrusted keys: one message, within the size limits of a greeting and within
+    /// [`Timing::stranger`]. The link's owner can allow more with [`Input::Allow`].
     OneMessage,
 }
 
@@ -65,19 +66,20 @@ pub enum Input {
     Unsecured(End),
     /// The peer's Hello was received.
     Hello(Hello),
-    /// The peer refuses the link.
+    /// The peer rejected the link.
     Refused(Refused),
     /// Part of a frame was received.
     Progress,
     /// A heartbeat was received.
     Heartbeat,
-    /// A message was received; the caller keeps it.
+    /// A message was received. The actor holds its content until [`Effect::Deliver`].
     Message,
-    /// The owner has handled the last message. Until then the next one waits, and the peer's silence does not count.
+    /// The owner has handled the last message. Until then no further message is read, and the
+    /// silence timeouts are suspended.
     Delivered,
     /// The peer's Bye was received.
-    Bye(Farewell),
-    /// We sent something, so the time to the next heartbeat starts again.
+    Bye(CloseReason),
+    /// We sent something, which resets the heartbeat timer.
     Sent,
     /// Allows a peer with an untrusted key this many more messages, and this much more time.
     Allow {
@@ -87,8 +89,9 @@ pub enum Input {
         time: Duration,
     },
     /// Close the link from this end; with Bye if it is up.
-    Close(Farewell),
-    /// The link broke, so that neither a refusal nor Bye can be sent: cut, crowded, or a protocol violation.
+    Close(CloseReason),
+    /// The link broke, so neither a rejection nor Bye can be sent: the connection was lost, the
+    /// send queue overflowed, or the peer violated the protocol.
     Broke(End),
 }
 
@@ -97,12 +100,12 @@ pub enum Input {
 pub enum Effect {
     /// Send Hello.
     SendHello,
-    /// Send the refusal of the link.
+    /// Send a rejection of the link.
     SendRefused(Refused),
     /// Send a heartbeat.
     SendHeartbeat,
     /// Send Bye with this reason.
-    SendBye(Farewell),
+    SendBye(CloseReason),
     /// The link is up.
     Up {
         /// The peer's Hello.
@@ -142,9 +145,9 @@ struct Up {
     /// When we last sent something.
     spoke: Instant,
     suspected: bool,
-    /// A message is on its way to the owner.
+    /// Whether a message is on its way to the owner.
     delivering: bool,
-    /// For untrusted keys: when the link ends, and how many messages may still come.
+    /// For untrusted keys: the link's deadline, and the number of messages still allowed.
     stranger: Option<(Instant, u8)>,
 }
 
@@ -157,8 +160,8 @@ pub struct LinkCore {
 }
 
 impl LinkCore {
-    /// Creates the core of a link that is dialled or accepted at `now`. `versions` are the protocol versions of this
-    /// end.
+    /// Creates the core of a link that is dialled or accepted at `now`. `versions` are the protocol
+    /// versions of this end.
     pub fn new(now: Instant, versions: Versions, timing: Timing) -> Self {
         Self {
             versions,
@@ -169,7 +172,8 @@ impl LinkCore {
         }
     }
 
-    /// Returns when [`Input::Time`] is due unless another input comes first. `None` once the link is over.
+    /// Returns when [`Input::Time`] is due unless another input comes first. `None` once the link
+    /// is over.
     pub fn deadline(&self) -> Option<Instant> {
         match &self.state {
             LinkState::Securing { until } | LinkState::Greeting { until, .. } => Some(*until),
@@ -205,8 +209,8 @@ impl LinkCore {
         self.state == LinkState::Over
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them. `now`
-    /// never goes back.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which to
+    /// perform them. `now` must be monotonic.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match self.state {
             LinkState::Securing { until } => self.securing(now, until, input, effects),
@@ -228,7 +232,7 @@ impl LinkCore {
                 effects.push(Effect::SendHello);
             }
             Input::Unsecured(end) | Input::Broke(end) => self.end(end, effects),
-            // Before the handshake no refusal can be sent.
+            // A rejection cannot be sent before the handshake.
             Input::Close(reason) => self.end(End::Closed(reason), effects),
             _ if now >= until => self.end(End::Late(Stage::Handshake), effects),
             _ => {}
@@ -257,11 +261,12 @@ impl LinkCore {
                     effects,
                 );
             }
-            // No refusal is sent here or below: a peer that has our Hello is up, and would take it for a violation.
+            // No rejection is sent here or below: a peer that has received our Hello is up, and
+            // would treat it as a protocol violation.
             Input::Close(reason) => self.end(End::Closed(reason), effects),
             Input::Broke(end) | Input::Unsecured(end) => self.end(end, effects),
             Input::Heartbeat | Input::Message | Input::Bye(_) => {
-                self.violated("it came before Hello", effects);
+                self.violated("a packet before Hello", effects);
             }
             Input::Time
             | Input::Progress
@@ -283,14 +288,15 @@ impl LinkCore {
         allowance: Allowance,
         effects: &mut Vec<Effect>,
     ) {
-        let Some(version) = self.versions.meet(hello.versions) else {
+        let Some(version) = self.versions.negotiate(hello.versions) else {
             let reason = format!(
                 "no common protocol version: {} here, {} at the peer (software {})",
                 self.versions,
                 hello.versions,
                 untrusted_text(&hello.software, NAME)
             );
-            // Both ends detect this by themselves. The text is for a peer that reaches another conclusion.
+            // Both ends normally detect this independently. The message is for a peer that does
+            // not.
             let reason_sent = format!(
                 "no common protocol version: {} here, {} there",
                 self.versions, hello.versions
@@ -374,7 +380,7 @@ impl LinkCore {
 
     fn check_deadlines(&mut self, now: Instant, mut up: Up, effects: &mut Vec<Effect>) {
         if up.stranger.is_some_and(|(until, _)| now >= until) {
-            self.bye("the time limit for untrusted keys is over".into(), effects);
+            self.bye("the timeout for untrusted keys has expired".into(), effects);
             return;
         }
         if !up.delivering {
@@ -395,7 +401,7 @@ impl LinkCore {
         self.state = LinkState::Up(up);
     }
 
-    fn bye(&mut self, reason: Farewell, effects: &mut Vec<Effect>) {
+    fn bye(&mut self, reason: CloseReason, effects: &mut Vec<Effect>) {
         effects.push(Effect::SendBye(reason.clone()));
         self.end(End::Closed(reason), effects);
     }
@@ -518,7 +524,8 @@ mod tests {
         );
     }
 
-    /// Regression: after five seconds of packet loss, a run gave an honest peer up for violating the protocol.
+    /// Regression: after five seconds of packet loss, a run gave an honest peer up for violating
+    /// the protocol.
     #[test]
     fn no_refusal_follows_a_hello_that_the_peer_can_accept() {
         for (input, end) in [
@@ -705,8 +712,9 @@ mod tests {
     }
 
     proptest! {
-        /// For any sequence of inputs: Hello is sent first and only once, messages are delivered only while the link is up
-        /// and one at a time, and the link ends once, with no effect after the end.
+        /// For any sequence of inputs: Hello is sent first and only once, messages are delivered
+        /// only while the link is up and one at a time, and the link ends once, with no effect
+        /// after the end.
         #[test]
         fn every_history_is_a_life(
             beginning in prop_oneof![Just(0..0), Just(0..1), Just(1..2), Just(0..2)],
@@ -761,7 +769,8 @@ mod tests {
                 }
                 prop_assert_eq!(core.is_over(), over);
                 prop_assert_eq!(core.deadline().is_none(), over);
-                // The core handles what is due: it never requests a wake-up at a time that has passed.
+                // The core handles what is due: it never requests a wake-up at a time that has
+                // passed.
                 if let Some(deadline) = core.deadline() {
                     let mut none = Vec::new();
                     if deadline <= now {
@@ -774,7 +783,8 @@ mod tests {
             }
         }
 
-        /// A peer that sends nothing more is lost within the longest wait, whatever happened before.
+        /// A peer that sends nothing more is lost within the longest wait, whatever happened
+        /// before.
         #[test]
         fn a_silent_peer_is_always_given_up(steps in prop::collection::vec((0..900_u64, input()), 0..40)) {
             let mut now = Instant::now();

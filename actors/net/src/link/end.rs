@@ -4,9 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::wire::{Farewell, Versions};
+use flotilla_messages::wire::{CloseReason, Versions};
 
-/// A stage of a link's start that has a time limit.
+/// A stage of link setup that has a timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The wait for the connection and the TLS handshake.
@@ -24,13 +24,13 @@ impl fmt::Display for Stage {
     }
 }
 
-/// Why a TLS handshake has failed.
+/// Why a TLS handshake failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TlsFailure {
-    /// The other end did not admit this end's key.
+    /// The other end rejected this end's key.
     #[error("the peer does not trust our key")]
     OurKeyUnknown,
-    /// This end did not admit the other end's key.
+    /// This end rejected the other end's key.
     #[error("the peer's key is not trusted")]
     TheirKeyUnknown,
     /// Anything else, such as another program at that port.
@@ -38,23 +38,24 @@ pub enum TlsFailure {
     Other(String),
 }
 
-/// How a link ended. The text of this error reads well after "link to 10.0.0.7:9992 ended: ". Text from a peer is
-/// escaped in it.
+/// How a link ended. The message is worded to follow "link to 10.0.0.7:9992 ended: ". Any
+/// peer-supplied text in it is escaped.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum End {
     /// The connection could not be made.
     #[error("cannot connect: {0}")]
     Unreachable(String),
-    /// The machine answered that nothing listens at the port.
+    /// The connection was refused: nothing is listening on the port.
     #[error("cannot connect: {}", rustix::io::Errno::CONNREFUSED)]
     PortClosed,
-    /// An accepted connection was closed before it sent anything: somebody only checked that the port answers.
+    /// An accepted connection was closed before it sent anything, as happens with a port check.
     #[error("closed before anything was sent")]
     Checked,
-    /// The TLS handshake failed, for example because of an unknown key or another program at that port.
+    /// The TLS handshake failed, for example because of an unknown key or another program at that
+    /// port.
     #[error("TLS handshake failed: {0}")]
     Insecure(TlsFailure),
-    /// The handshake showed a different key from the one that was dialled.
+    /// The peer presented a different key from the one that was dialled.
     #[error("key {found} answered, expected {expected}")]
     OtherKey {
         /// The key that answered.
@@ -65,33 +66,33 @@ pub enum End {
     /// This stage did not complete in time.
     #[error("no {0} in time")]
     Late(Stage),
-    /// This end refused the link.
+    /// This end rejected the link.
     #[error("refused: {reason}")]
     RefusedByUs {
-        /// The reason, as text for users.
+        /// A user-facing reason.
         reason: String,
     },
-    /// The peer refused the link.
+    /// The peer rejected the link.
     #[error("refused by the peer (protocol version {their_version}): {reason}")]
     RefusedByPeer {
         /// The reason that the peer gave.
         reason: String,
-        /// The protocol versions that the peer speaks.
+        /// The protocol versions that the peer supports.
         their_version: Versions,
     },
-    /// This end closed the link in order.
+    /// This end closed the link gracefully.
     #[error("closed: {0}")]
-    Closed(Farewell),
-    /// The peer closed the link in order.
+    Closed(CloseReason),
+    /// The peer closed the link gracefully.
     #[error("{}", .0.about_sender("closed by the peer"))]
-    ByeByPeer(Farewell),
+    ByeByPeer(CloseReason),
     /// The connection ended without Bye.
     #[error("connection lost: {0}")]
     Cut(String),
     /// Nothing was received from the peer for this long.
     #[error("no response for {} s", .0.as_secs())]
     Silent(Duration),
-    /// The peer does not read: this many bytes wait for it.
+    /// The peer is not reading, and this many bytes are queued for it.
     #[error("the peer is not reading: {0} bytes are queued")]
     Crowded(usize),
     /// The peer violated the protocol.
@@ -100,7 +101,7 @@ pub enum End {
 }
 
 impl End {
-    /// Whether the handshake has failed because one end did not admit the other's key.
+    /// Whether the handshake failed because one end rejected the other's key.
     pub fn is_unknown_key(&self) -> bool {
         matches!(
             self,
@@ -108,8 +109,8 @@ impl End {
         )
     }
 
-    /// Whether nothing answered at the address that was dialled. If the peer's datagrams arrive, a firewall may be the
-    /// reason.
+    /// Whether nothing answered at the address that was dialled. If the peer's datagrams arrive, a
+    /// firewall may be the reason.
     pub fn is_no_answer(&self) -> bool {
         matches!(
             self,
@@ -117,16 +118,16 @@ impl End {
         )
     }
 
-    /// Returns the reason that either end gave, if the link has ended in order.
-    pub fn farewell(&self) -> Option<&Farewell> {
+    /// Returns the reason that either end gave, if the link was closed gracefully.
+    pub fn close_reason(&self) -> Option<&CloseReason> {
         match self {
             Self::Closed(reason) | Self::ByeByPeer(reason) => Some(reason),
             _ => None,
         }
     }
 
-    /// Whether one of the two ends announced the end, so that nothing is wrong with the network or with either program.
-    pub fn in_order(&self) -> bool {
-        self.farewell().is_some()
+    /// Whether either end closed the link gracefully, rather than the network or a program failing.
+    pub fn is_graceful(&self) -> bool {
+        self.close_reason().is_some()
     }
 }

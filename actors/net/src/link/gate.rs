@@ -1,5 +1,5 @@
-//! Admission at a listener: quotas, which unfinished connection gives way to a new one, and what is
-//! remembered of earlier links and refusals.
+//! Admission control for a listener: quotas, eviction of half-open connections, and records of
+//! earlier links and rejections.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::time::{Instant, SystemTime};
 
 use flotilla_messages::Fingerprint;
-use flotilla_runtime::rate_limit::StrangerLog;
+use flotilla_runtime::rate_limit::LogRateLimit;
 use tokio::sync::Notify;
 
 use super::core::Allowance;
@@ -17,10 +17,10 @@ use super::end::End;
 use crate::Endpoint;
 use crate::trust::MAX_TRUSTED;
 
-/// Maximum number of refusals that are remembered.
-const REMEMBERED: usize = 32;
+/// Maximum number of rejections that are remembered.
+const MAX_REFUSALS: usize = 32;
 
-/// Why a listener has no room for a connection. The text is sent to the peer too.
+/// Why a listener has no room for a connection. The message is also sent to the peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QuotaError {
     #[error("too many unfinished connections")]
@@ -38,18 +38,20 @@ pub enum QuotaError {
 /// Quotas of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quotas {
-    /// Maximum number of connections that have not proved a key. Beyond it, each new one displaces an older one.
+    /// Maximum number of unauthenticated connections. Beyond that, each new one evicts an older
+    /// one.
     pub half_open: usize,
     /// Maximum number of links.
     pub links: usize,
-    /// Maximum number of links of one key.
+    /// Maximum number of links per key.
     pub per_key: usize,
-    /// Maximum number of links of untrusted keys, one for each. Beyond it, each new one displaces an older one.
+    /// Maximum number of links with untrusted keys, which may have one each. Beyond that, each new
+    /// one evicts an older one.
     pub strangers: usize,
 }
 
 impl Default for Quotas {
-    /// 256 half-open connections; 1024 links, 8 of them of one key, 32 of untrusted keys.
+    /// 256 half-open connections and 1024 links, with at most 8 per key and 32 for untrusted keys.
     fn default() -> Self {
         Self {
             half_open: 256,
@@ -60,10 +62,11 @@ impl Default for Quotas {
     }
 }
 
-/// A connection that did not become a link, or a link of an untrusted key that did not end in order.
+/// A connection that did not become a link, or a link with an untrusted key that was not closed
+/// gracefully.
 #[derive(Clone, Debug)]
 pub struct RefusedConnection {
-    /// When the connection was refused, by the system's clock.
+    /// When the connection was rejected, by the system clock.
     pub time: SystemTime,
     /// The address that it came from.
     pub address: Endpoint,
@@ -73,14 +76,14 @@ pub struct RefusedConnection {
     pub end: End,
 }
 
-/// Numbers of connections at a listener.
+/// A listener's connection counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Occupancy {
-    /// Connections that have not proved a key.
+    /// Connections that are not authenticated yet.
     pub half_open: usize,
     /// Connections whose key is known.
     pub keyed: usize,
-    /// Connections that were refused since the listener started.
+    /// Connections rejected since the listener started.
     pub refused: u64,
 }
 
@@ -92,18 +95,19 @@ pub struct Gate {
 
 #[derive(Default)]
 struct GateCounts {
-    /// Each with the signal that evicts it.
+    /// The half-open connections, each with the signal that evicts it.
     half_open: HalfOpen<Rc<Notify>>,
     keys: BTreeMap<Fingerprint, usize>,
     keyed: usize,
-    /// A fresh key costs nothing, so its link gives way by the same rules.
+    /// Links with untrusted keys. Keys cost nothing to generate, so these links are evicted by the
+    /// same rules as half-open connections.
     strangers: HalfOpen<Rc<Notify>>,
     refused: u64,
     refusals: VecDeque<RefusedConnection>,
-    log: StrangerLog<IpAddr>,
+    log: LogRateLimit<IpAddr>,
 }
 
-/// The place of one connection, released when dropped.
+/// One connection's share of the quotas, released when dropped.
 pub struct Place {
     gate: Rc<Gate>,
     arrival: Arrival,
@@ -121,8 +125,8 @@ impl Gate {
         })
     }
 
-    /// Admits a connection to the handshake, and evicts another one if all places are taken. Its address is `familiar`
-    /// if a trusted key was linked there lately.
+    /// Admits a connection to the handshake, evicting another one if the quota is full. Its address
+    /// is `familiar` if a trusted key was recently linked from there.
     pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> Place {
         let half_open = &mut self.inside.borrow_mut().half_open;
         if half_open.count() >= self.quotas.half_open
@@ -141,15 +145,15 @@ impl Gate {
         }
     }
 
-    /// Records a refused connection, and logs it unless too many of them are logged already.
+    /// Records a rejected connection, and logs it subject to a rate limit.
     pub fn refused(&self, now: Instant, address: Endpoint, peer: Option<Fingerprint>, end: End) {
         let mut inside = self.inside.borrow_mut();
         inside.refused += 1;
-        if let Some(left_out) = inside.log.pass(now, source(&address)) {
+        if let Some(suppressed) = inside.log.pass(now, source(&address)) {
             let key = peer
                 .map(|peer| format!(" (key {peer})"))
                 .unwrap_or_default();
-            log::warn!("refused a connection from {address}{key}: {end}{left_out}");
+            log::warn!("rejected a connection from {address}{key}: {end}{suppressed}");
         }
         inside.refusals.push_back(RefusedConnection {
             time: SystemTime::now(),
@@ -157,17 +161,17 @@ impl Gate {
             peer,
             end,
         });
-        if inside.refusals.len() > REMEMBERED {
+        if inside.refusals.len() > MAX_REFUSALS {
             inside.refusals.pop_front();
         }
     }
 
-    /// Returns the latest refusals, oldest first; at most 32.
+    /// Returns the latest rejections, oldest first; at most 32.
     pub fn refusals(&self) -> Vec<RefusedConnection> {
         self.inside.borrow().refusals.iter().cloned().collect()
     }
 
-    /// Returns the current numbers of connections, and the number of refusals.
+    /// Returns the current connection counts, and the number of rejections.
     pub fn occupancy(&self) -> Occupancy {
         let inside = self.inside.borrow();
         let half_open = inside.half_open.count();
@@ -185,10 +189,10 @@ impl Place {
         &self.gate
     }
 
-    /// Counts the connection as one of this key, which it has shown. It is then no longer half-open.
+    /// Charges the connection to the key that it has proved. It is then no longer half-open.
     ///
     /// # Errors
-    /// A quota is used up.
+    /// Fails if a quota is exhausted.
     pub fn admit_key(&self, key: Fingerprint, allowance: Allowance) -> Result<(), QuotaError> {
         let quotas = self.gate.quotas;
         let mut inside = self.gate.inside.borrow_mut();
@@ -202,7 +206,7 @@ impl Place {
             Allowance::OneMessage if quotas.strangers == 0 => return Err(QuotaError::Strangers),
             _ => {}
         }
-        // The connection may have been evicted while its handshake ended.
+        // The connection may have been evicted just as its handshake finished.
         inside
             .half_open
             .remove(self.arrival)
@@ -223,12 +227,12 @@ impl Place {
         Ok(())
     }
 
-    /// Notes that the connection has sent the first message of a handshake.
+    /// Records that the connection has sent its first handshake message.
     pub fn spoke(&self) {
         self.gate.inside.borrow_mut().half_open.spoke(self.arrival);
     }
 
-    /// Runs `work`, which holds the connection, and drops it as soon as the connection must give way.
+    /// Runs `work`, which holds the connection, and drops it as soon as the connection is evicted.
     ///
     /// # Errors
     /// The connection was evicted.
@@ -260,19 +264,20 @@ impl Drop for Place {
     }
 }
 
-/// Returns what counts as one address: for IPv6 a network of 64 bits, because one user has 2^64 addresses.
+/// Returns the source for rate limiting. For IPv6 this is the /64 network, because a single user
+/// controls 2^64 addresses.
 fn source(from: &Endpoint) -> IpAddr {
     let ip = from.address().ip();
     if ip.is_ipv6() { network(ip) } else { ip }
 }
 
-/// Number of places kept for each familiar address: as many as one key may have links.
-const KEPT: usize = 8;
+/// Number of connections reserved for each familiar address: the same as the links allowed per key.
+const RESERVED_PER_ADDRESS: usize = 8;
 
 /// Identifies a half-open connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// The address that it comes from; IPv4 as IPv4.
+    /// The source address, with IPv4-mapped addresses converted to IPv4.
     pub from: IpAddr,
     /// Later connections have greater numbers.
     pub number: u64,
@@ -287,7 +292,7 @@ pub struct HalfOpen<T> {
 #[derive(Default)]
 struct AddressEntry<T> {
     familiar: bool,
-    /// By number; never empty.
+    /// Keyed by arrival number; never empty.
     connections: BTreeMap<u64, Unfinished<T>>,
 }
 
@@ -305,7 +310,8 @@ impl<T: Default> HalfOpen<T> {
             .sum()
     }
 
-    /// Adds a connection. Its address is `familiar` if a trusted key was linked there lately.
+    /// Adds a connection. Its address is `familiar` if a trusted key was recently linked from
+    /// there.
     pub fn insert(&mut self, arrival: Arrival, familiar: bool, value: T) {
         let address = self.addresses.entry(arrival.from).or_default();
         address.familiar = familiar;
@@ -318,7 +324,7 @@ impl<T: Default> HalfOpen<T> {
         );
     }
 
-    /// Notes that a connection has sent the first message of a handshake.
+    /// Records that a connection has sent its first handshake message.
     pub fn spoke(&mut self, arrival: Arrival) {
         let address = self.addresses.get_mut(&arrival.from);
         if let Some(connection) =
@@ -338,15 +344,19 @@ impl<T: Default> HalfOpen<T> {
         Some(removed.value)
     }
 
-    /// Removes the connection that must give way: the oldest one of the busiest address in the busiest network. Kept
-    /// places are taken only if there are no others.
+    /// Evicts the oldest connection of the busiest address in the busiest network. Connections
+    /// within a familiar address's reservation are evicted only if there are no others.
     pub fn evict(&mut self) -> Option<T> {
-        let not_kept =
-            |address: &AddressEntry<T>| !address.familiar || address.connections.len() > KEPT;
-        let from = self.busiest(not_kept).or_else(|| self.busiest(|_| true))?;
+        let is_unreserved = |address: &AddressEntry<T>| {
+            !address.familiar || address.connections.len() > RESERVED_PER_ADDRESS
+        };
+        let from = self
+            .busiest(is_unreserved)
+            .or_else(|| self.busiest(|_| true))?;
         let connections = &self.addresses.get(&from)?.connections;
-        // Silent ones go first, so that no rate of them interrupts a handshake from the same address. That does not
-        // hold for the younger half, which may not have had the time to speak.
+        // Evict silent connections first, so that a flood of them cannot interrupt a handshake from
+        // the same address. The newer half is exempt, since it may not have had time to send
+        // anything.
         let mut older = connections.iter().take(connections.len().div_ceil(2));
         let (&number, _) = older
             .find(|(_, one)| one.silent)
@@ -354,7 +364,8 @@ impl<T: Default> HalfOpen<T> {
         self.remove(Arrival { from, number })
     }
 
-    /// Returns the busiest address in the busiest network; of equally busy ones, that with the oldest connection.
+    /// Returns the busiest address in the busiest network. Ties go to the address with the oldest
+    /// connection.
     fn busiest(&self, counts: impl Fn(&AddressEntry<T>) -> bool) -> Option<IpAddr> {
         let counted = self.addresses.iter().filter(|(_, address)| counts(address));
         let weights: Vec<_> = counted
@@ -379,7 +390,8 @@ impl<T: Default> HalfOpen<T> {
     }
 }
 
-/// Returns the network in which one machine can easily take any address: 24 bits of IPv4, 64 bits of IPv6.
+/// Returns the network within which one machine can easily claim any address: /24 for IPv4, /64 for
+/// IPv6.
 pub fn network(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() >> 8 << 8).into(),
@@ -387,7 +399,8 @@ pub fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// The records of all links of a program. Clones share them, so that a link on one port keeps places on the others.
+/// Records of all of a program's links. Clones share them, so that a link on one port also reserves
+/// connections on the others.
 #[derive(Clone, Debug, Default)]
 pub struct LinkRecords(Rc<RefCell<SharedRecords>>);
 
@@ -396,9 +409,9 @@ struct SharedRecords {
     accepted: u64,
     /// For each trusted key, the address of its last link, and when that came up.
     last_links: BTreeMap<Fingerprint, (IpAddr, Instant)>,
-    /// These links by their address, which is looked up for every connection that a stranger opens.
+    /// The same links indexed by address, which is looked up for every incoming connection.
     keys_at: BTreeSet<(IpAddr, Fingerprint)>,
-    failed_dials: StrangerLog<IpAddr>,
+    failed_dials: LogRateLimit<IpAddr>,
 }
 
 impl SharedRecords {
@@ -417,7 +430,7 @@ impl LinkRecords {
         records.accepted
     }
 
-    /// Notes a link with a trusted key at this address.
+    /// Records a link with a trusted key at this address.
     pub(super) fn linked(&self, key: Fingerprint, address: IpAddr) {
         let address = address.to_canonical();
         let mut records = self.0.borrow_mut();
@@ -448,7 +461,7 @@ impl LinkRecords {
             .any(|(_, key)| is_trusted(*key))
     }
 
-    /// Decides on the log line for a dial that failed, like [`StrangerLog::pass`].
+    /// Rate-limits the log line for a failed dial, like [`LogRateLimit::pass`].
     pub(super) fn dial_failed(&self, now: Instant, address: IpAddr) -> Option<String> {
         self.0.borrow_mut().failed_dials.pass(now, address)
     }
@@ -588,8 +601,8 @@ mod tests {
         assert_eq!(gate.occupancy().refused, 100);
     }
 
-    /// Returns the order in which connections from these addresses give way. `f` marks one as familiar, `s` as having
-    /// spoken.
+    /// Returns the order in which connections from these addresses give way. `f` marks one as
+    /// familiar, `s` as having spoken.
     fn order(connections: &[&str]) -> Vec<u64> {
         let mut table = HalfOpen::default();
         for (number, text) in (0..).zip(connections) {
@@ -636,7 +649,7 @@ mod tests {
             [2, 3, 0, 1]
         );
         assert_eq!(
-            order(&[&["10.0.1.1"][..], &["10.0.0.1 f"; KEPT + 2]].concat())[..4],
+            order(&[&["10.0.1.1"][..], &["10.0.0.1 f"; RESERVED_PER_ADDRESS + 2]].concat())[..4],
             [1, 2, 0, 3]
         );
     }

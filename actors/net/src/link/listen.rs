@@ -12,12 +12,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Recipient};
-use flotilla_runtime::rate_limit::StrangerLog;
+use flotilla_runtime::rate_limit::LogRateLimit;
 use flotilla_runtime::reactor_now;
 use tokio::net::{TcpListener, TcpSocket, UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 
-use super::actor::{Link, LinkId, LinkNews, Settings};
+use super::actor::{Link, LinkId, LinkUpdate, Settings};
 use super::connect::{ByteStream, Securing, accepted, prepared};
 use super::core::Allowance;
 use super::end::End;
@@ -26,9 +26,10 @@ use super::pump::WireMessage;
 use super::tls::Tls;
 use crate::{Endpoint, canonical};
 
-/// The wait after the system could not accept a connection.
+/// The delay before retrying after `accept` fails.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The length of the system's queue of connections. If a burst overflows it, a client loses a second until it tries again.
+/// The length of the kernel's accept queue. If a burst overflows it, a client loses a second before
+/// it retries.
 const BACKLOG: u32 = 4096;
 
 /// A port that accepts links until it is dropped. Links that it has accepted stay up.
@@ -38,18 +39,18 @@ pub struct Listening {
     task: JoinHandle<()>,
 }
 
-/// Listens at this address and starts a link for each connection. `owner` is notified of links that come up; other
-/// connections are recorded as refusals, and a few of them are logged. A unix socket replaces the file at its path,
-/// and admits only its owner and root.
+/// Listens at this address and starts a link for each connection. `owner` is notified of links that
+/// come up. Other connections are recorded as rejections, and logged subject to a rate limit. A
+/// unix socket replaces the file at its path, and accepts only its owner and root.
 ///
 /// # Errors
-/// The error of the system if the address cannot be bound.
+/// Fails if the address cannot be bound.
 pub async fn listen<M: WireMessage>(
     address: impl Into<Endpoint>,
     tls: Tls,
     settings: Rc<Settings>,
     quotas: Quotas,
-    owner: Recipient<LinkNews<M>>,
+    owner: Recipient<LinkUpdate<M>>,
 ) -> io::Result<Listening> {
     let listener = Listener::bind(address.into())?;
     let endpoint = listener.endpoint()?;
@@ -73,12 +74,12 @@ impl Listening {
         &self.endpoint
     }
 
-    /// Returns the latest refusals, oldest first; at most 32.
+    /// Returns the latest rejections, oldest first; at most 32.
     pub fn refusals(&self) -> Vec<RefusedConnection> {
         self.gate.refusals()
     }
 
-    /// Returns the numbers of current connections, and of those refused so far.
+    /// Returns the current connection counts, and the number of rejections so far.
     pub fn occupancy(&self) -> Occupancy {
         self.gate.occupancy()
     }
@@ -90,7 +91,8 @@ impl Drop for Listening {
     }
 }
 
-/// A TCP port whose connections become secured streams instead of links. Unfinished handshakes have the same quotas.
+/// A TCP port whose connections become secured streams instead of links. Unfinished handshakes are
+/// limited by the default [`Quotas`].
 pub struct SecureListener {
     listener: Listener,
     gate: Rc<Gate>,
@@ -113,12 +115,12 @@ impl SecureListener {
     /// Returns the address of the port.
     ///
     /// # Errors
-    /// The error of the system.
+    /// Fails if the socket's address cannot be read.
     pub fn address(&self) -> io::Result<SocketAddr> {
         Ok(self.listener.endpoint()?.address())
     }
 
-    /// Waits for a connection. Returns where it comes from, and its handshake, which has no time limit.
+    /// Waits for a connection. Returns its source and its handshake, which has no timeout.
     pub async fn next(&self) -> io::Result<(Endpoint, Securing)> {
         tokio::task::yield_now().await;
         let (from, socket) = self.listener.next().await?;
@@ -166,12 +168,13 @@ impl Listener {
         }
     }
 
-    /// Waits for a connection. Returns where it comes from, and its socket unless it is refused.
+    /// Waits for a connection. Returns its source, and its socket unless it is rejected.
     async fn next(&self) -> io::Result<(Endpoint, Result<Box<dyn ByteStream>, End>)> {
         match self {
             Self::Tcp(listener) => {
                 let (socket, address) = listener.accept().await?;
-                // A peer that connects over IPv4 to a dual-stack port is shown, and counted, with its IPv4 address.
+                // A peer that connects over IPv4 to a dual-stack port is shown, and counted, with
+                // its IPv4 address.
                 Ok((canonical(address).into(), Ok(prepared(socket))))
             }
             Self::Unix(listener, at) => Ok((
@@ -187,11 +190,12 @@ async fn accept<M: WireMessage>(
     gate: Rc<Gate>,
     tls: Tls,
     settings: Rc<Settings>,
-    owner: Recipient<LinkNews<M>>,
+    owner: Recipient<LinkUpdate<M>>,
 ) {
-    let mut limit = StrangerLog::default();
+    let mut limit = LogRateLimit::default();
     loop {
-        // One connection per turn: handshakes advance during a flood, and evicted connections release their descriptors.
+        // Yield after each connection, so that during a flood handshakes still progress and evicted
+        // connections release their descriptors.
         tokio::task::yield_now().await;
         let (address, socket) = match listener.next().await {
             Ok((address, Ok(socket))) => (address, socket),
@@ -202,8 +206,8 @@ async fn accept<M: WireMessage>(
             // The client has already closed the connection.
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
             Err(error) => {
-                if let Some(left_out) = limit.pass(reactor_now(), ()) {
-                    log::warn!("cannot accept connections: {error}{left_out}");
+                if let Some(suppressed) = limit.pass(reactor_now(), ()) {
+                    log::warn!("cannot accept connections: {error}{suppressed}");
                 }
                 tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 continue;
@@ -235,15 +239,15 @@ async fn accept<M: WireMessage>(
     }
 }
 
-/// A listening socket of one user.
+/// A listening unix socket that is private to one user.
 pub struct PrivateSocket {
     listener: UnixListener,
     owner: u32,
 }
 
 impl PrivateSocket {
-    /// Listens at this path, replacing the file that is there. If root does so, the socket belongs to the owner of
-    /// the directory.
+    /// Listens at this path, replacing any existing file. When run as root, gives the socket to the
+    /// owner of the directory.
     pub fn bind(path: &Path) -> io::Result<Self> {
         match fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -260,7 +264,8 @@ impl PrivateSocket {
         Ok(Self { listener, owner })
     }
 
-    /// Waits for a connection. The inner error refuses one of another user, whatever the modes of the files allow.
+    /// Waits for a connection. The inner error rejects a connection from another user, regardless
+    /// of file permissions.
     pub async fn accept(&self) -> io::Result<Result<UnixStream, End>> {
         let (stream, _) = self.listener.accept().await?;
         let user = stream.peer_cred()?.uid();
@@ -280,8 +285,8 @@ pub async fn connect_unix(path: &Path) -> io::Result<UnixStream> {
     UnixStream::connect(short).await
 }
 
-/// Returns a path to the same file that fits into a socket address, which holds about 100 bytes. It may lead through
-/// the returned directory, and is valid only while that is open.
+/// Returns a path to the same file that fits into a socket address, which holds about 100 bytes.
+/// The path may refer to the returned directory handle, and is then valid only while that is open.
 fn shortened(path: &Path) -> io::Result<(PathBuf, Option<File>)> {
     if unix::net::SocketAddr::from_pathname(path).is_err()
         && let Some(parent) = path.parent()

@@ -1,22 +1,23 @@
 //! Links between peers: TLS 1.3 with raw public keys, Hello, heartbeats, Bye.
 //!
 //! ```text
-//!  Link::dial ─┐                               ┌─▶ owner: LinkNews (Up, Message, ..., Ended)
+//!  Link::dial ─┐                               ┌─▶ owner: LinkUpdate (Up, Message, ..., Ended)
 //!              ├─▶ connect ─▶ Link ◀──▶ LinkCore   │
 //!  listen ─────┘              │  ▲ └───────────┘
 //!   (gate)           outgoing ▼  │ InboundFrame
 //!                            pump ◀──▶ the peer's
 //! ```
 //!
-//! A link is up once both ends have sent Hello, not once it is connected: with TLS 1.3, the client completes the
-//! handshake before the server has checked the client's key.
+//! A link is up once both ends have sent Hello, not once it is connected: with TLS 1.3, the client
+//! completes the handshake before the server has checked the client's key.
 //!
-//! The memory of each link is bounded: one frame that is being read, one message on its way to the owner (the link
-//! reads on only once the owner has handled it), and [`Settings::outgoing`] bytes for a peer that does not read.
+//! Each link's memory is bounded: one frame being read, one message in flight to the owner (the
+//! link resumes reading only once the owner has handled it), and [`Settings::outgoing`] bytes for a
+//! peer that is not reading.
 //!
-//! [`Link`] is the actor of one connection, around the state machine [`LinkCore`]. [`Tls`] secures both
-//! ends for one identity and one [`Admission`]. A worker's stream is private already, so
-//! [`Link::over`] uses it as it is.
+//! [`Link`] is the actor for one connection, and drives the state machine [`LinkCore`]. [`Tls`]
+//! configures both ends for one identity and one [`Admission`]. A worker's stream is already
+//! private, so [`Link::over`] uses it without TLS.
 
 mod actor;
 mod connect;
@@ -31,7 +32,7 @@ mod tests;
 mod tls;
 
 pub use actor::{
-    AllowMessages, ChangeOwner, Close, Established, IsOverdue, Link, LinkEvent, LinkId, LinkNews,
+    AllowMessages, ChangeOwner, Close, Established, IsOverdue, Link, LinkEvent, LinkId, LinkUpdate,
     SendMessage, SendMessageError, Settings, WaitForCapacity,
 };
 pub use connect::{ByteStream, Securing};
@@ -42,7 +43,7 @@ pub use gate::LinkRecords;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
 pub use listen::PrivateSocket;
 pub use listen::{Listening, SecureListener, listen};
-pub use plain::{Duplex, Reception, WORKER, begin, find_line, greet, send_away};
+pub use plain::{Duplex, Reception, WORKER, begin, dismiss_worker, find_line, greet};
 pub use pump::Open;
 pub use pump::WireMessage;
 pub use tls::{Admission, Tls, TlsError};

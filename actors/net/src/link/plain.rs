@@ -1,7 +1,9 @@
-//! Links over streams that are private already, such as the pipes of ssh: no TLS, and no identity at either end.
+//! Links over streams that are already private, such as ssh's pipes. These use no TLS, and neither
+//! end has an identity.
 //!
-//! A login script may print anything before a worker starts. So the worker sends a line with [`WORKER`] first, and the
-//! runner answers with one byte when it wants the link to begin, or with a line that sends the worker away.
+//! A login script may print anything before a worker starts, so the worker first sends a line that
+//! starts with [`WORKER`]. The runner answers with a single byte to start the link, or with a line
+//! that dismisses the worker.
 
 use std::any::Any;
 use std::io;
@@ -16,7 +18,7 @@ use tokio::io::{
 };
 use tokio::sync::oneshot;
 
-use super::actor::{Link, LinkId, LinkNews, Settings};
+use super::actor::{Link, LinkId, LinkUpdate, Settings};
 use super::connect::{ByteStream, Secured};
 use super::end::End;
 use super::pump::WireMessage;
@@ -25,33 +27,36 @@ use crate::Endpoint;
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
 
-/// The first word of a worker's greeting. A worker that joins adds its id, and the name of its machine.
+/// The first word of a worker's greeting. A worker that joins adds its id, and the name of its
+/// machine.
 pub const WORKER: &str = "flotilla-worker";
-/// The runner's answer if the link begins.
+/// The runner's answer to start the link.
 const BEGIN: u8 = b'\n';
-/// The runner's answer if it does not need the worker. The reason follows, up to the end of the stream.
+/// The runner's answer if it does not need the worker. The reason follows, up to the end of the
+/// stream.
 const LEAVE: u8 = b'!';
-/// The maximum number of bytes that are skipped before a line of ours.
+/// The maximum number of bytes to skip while looking for a protocol line.
 const MAX_NOISE: u64 = 1 << 20;
 
 impl<M: WireMessage> Link<M> {
-    /// Starts a link over a stream after the greeting. Both ends count as [`Identity::anonymous`].
+    /// Starts a link over a stream after the greeting. Both ends are treated as
+    /// [`Identity::anonymous`].
     pub fn over(
         id: u64,
         stream: Box<dyn ByteStream>,
         settings: Rc<Settings>,
-        owner: Recipient<LinkNews<M>>,
+        owner: Recipient<LinkUpdate<M>>,
     ) -> Addr<Self> {
         Self::plain(id, stream, settings, owner).start()
     }
 
-    /// Runs a link as [`over`](Self::over) does, and returns how it has ended, whoever owns it by then. `None` means
-    /// that the link's actor has died.
+    /// Runs a link like [`over`](Self::over), and returns how it ended, even if its owner has
+    /// changed. `None` means that the link's actor died.
     pub async fn run_over(
         id: u64,
         stream: Box<dyn ByteStream>,
         settings: Rc<Settings>,
-        owner: Recipient<LinkNews<M>>,
+        owner: Recipient<LinkUpdate<M>>,
     ) -> Option<End> {
         let (witness, end) = oneshot::channel();
         let mut link = Self::plain(id, stream, settings, owner);
@@ -64,7 +69,7 @@ impl<M: WireMessage> Link<M> {
         id: u64,
         stream: Box<dyn ByteStream>,
         settings: Rc<Settings>,
-        owner: Recipient<LinkNews<M>>,
+        owner: Recipient<LinkUpdate<M>>,
     ) -> Self {
         let anybody = Identity::anonymous();
         let secured = Secured {
@@ -87,19 +92,19 @@ impl<M: WireMessage> Link<M> {
     }
 }
 
-/// What a runner answers to a worker's greeting.
+/// A runner's answer to a worker's greeting.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Reception {
-    /// The link begins.
+    /// Start the link.
     Begin,
     /// The runner does not need the worker, for this reason.
     Leave(String),
 }
 
-/// The worker's side of the greeting, which ends with these words. Waits until the runner answers.
+/// Sends the worker's greeting, with `words` appended, and waits for the runner's answer.
 ///
 /// # Errors
-/// The stream has ended or failed.
+/// Fails if the stream closes or fails.
 pub async fn greet(stream: &mut (impl ByteStream + ?Sized), words: &str) -> io::Result<Reception> {
     stream
         .write_all(format!("\n{WORKER} {words}\n").as_bytes())
@@ -109,7 +114,7 @@ pub async fn greet(stream: &mut (impl ByteStream + ?Sized), words: &str) -> io::
         BEGIN => Ok(Reception::Begin),
         LEAVE => {
             let mut reason = Vec::new();
-            // What has arrived of the reason will do.
+            // Best-effort: a partial reason is good enough.
             let _ = stream.take(MAX_NOISE).read_to_end(&mut reason).await;
             Ok(Reception::Leave(untrusted_text(reason, LONG)))
         }
@@ -117,29 +122,32 @@ pub async fn greet(stream: &mut (impl ByteStream + ?Sized), words: &str) -> io::
     }
 }
 
-/// The runner's answer to the greeting of a worker that it does not need.
+/// Answers a worker's greeting by dismissing it, because the runner does not need it.
 ///
 /// # Errors
-/// The stream has failed.
-pub async fn send_away(stream: &mut (impl ByteStream + ?Sized), reason: &str) -> io::Result<()> {
+/// Fails if writing to the stream fails.
+pub async fn dismiss_worker(
+    stream: &mut (impl ByteStream + ?Sized),
+    reason: &str,
+) -> io::Result<()> {
     stream.write_all(&[LEAVE]).await?;
     stream.write_all(reason.as_bytes()).await?;
     stream.shutdown().await
 }
 
-/// The runner's answer to the greeting.
+/// Answers a worker's greeting by starting the link.
 ///
 /// # Errors
-/// The stream has failed.
+/// Fails if writing to the stream fails.
 pub async fn begin(stream: &mut (impl ByteStream + ?Sized)) -> io::Result<()> {
     stream.write_all(&[BEGIN]).await?;
     stream.flush().await
 }
 
-/// Skips lines until one begins with one of these words. Returns the word and the rest of the line.
+/// Skips lines until one starts with any of `words`. Returns that word and the rest of the line.
 ///
 /// # Errors
-/// The text that was skipped, if the stream ends or fails before, or has more than a MiB of it.
+/// Returns the skipped output if the stream closes or fails first, or after 1 MiB.
 pub async fn find_line<'w>(
     stream: &mut (impl AsyncBufRead + Unpin),
     words: &[&'w str],
@@ -148,7 +156,7 @@ pub async fn find_line<'w>(
     let mut read = Vec::new();
     loop {
         let start = read.len();
-        // An error leaves the line without its end, as the end of the stream does.
+        // An error leaves the line unterminated, so it is handled like EOF.
         let _ = stream.read_until(b'\n', &mut read).await;
         let Some(line) = read[start..].strip_suffix(b"\n") else {
             return Err(read);
@@ -161,7 +169,8 @@ pub async fn find_line<'w>(
     }
 }
 
-/// One stream made of two. Shutting it down closes the writer, which is the only way for a pipe to end.
+/// A bidirectional stream made from a reader and a writer. Shutting it down drops the writer, which
+/// is the only way to signal EOF on a pipe.
 pub struct Duplex<R, W> {
     reader: R,
     writer: Option<W>,
@@ -169,7 +178,7 @@ pub struct Duplex<R, W> {
 }
 
 impl<R, W> Duplex<R, W> {
-    /// Joins the two. `kept` is dropped together with the stream.
+    /// Combines `reader` and `writer`. `kept` is dropped together with the stream.
     pub fn new(reader: R, writer: W, kept: impl Any) -> Self {
         Self {
             reader,

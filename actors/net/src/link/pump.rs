@@ -1,5 +1,5 @@
-//! Moves the bytes of a link: reads frames for its actor, writes what the actor queued, and closes the stream so that
-//! the last frames arrive.
+//! A link's I/O task: reads frames for the actor, writes what the actor has queued, and closes the
+//! stream without losing the last frames.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -25,10 +25,11 @@ const LINGER: Duration = Duration::from_secs(1);
 const MAX_DRAINED_BYTES: usize = 1 << 20;
 /// The number of bytes by which the receive buffer grows.
 const BUFFER_GROWTH_BYTES: usize = 16 << 10;
-/// A larger receive buffer is released once it is empty; in bytes.
+/// A receive buffer larger than this many bytes is freed once it is empty.
 const MAX_IDLE_BUFFER_BYTES: usize = 256 << 10;
 
-/// Runs until the link is closed by its actor, or the actor is gone. `held` is dropped once the stream is closed.
+/// Runs until the link is closed by its actor, or the actor is gone. `held` is dropped once the
+/// stream is closed.
 pub async fn pump<M: WireMessage, H>(
     stream: Box<dyn ByteStream>,
     outgoing: Rc<Outgoing>,
@@ -36,8 +37,8 @@ pub async fn pump<M: WireMessage, H>(
     held: H,
 ) {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    // Reading and writing go on side by side. Whichever ends first, the other gets at most `LINGER`
-    // more, so that a peer that neither reads nor closes cannot keep the connection open.
+    // Reading and writing run concurrently. When one finishes, the other has at most `LINGER` more,
+    // so that a peer that neither reads nor closes cannot keep the connection open.
     let how = {
         let mut reading = pin!(read(&mut reader, &link));
         let mut writing = pin!(write(&mut writer, &outgoing));
@@ -46,19 +47,20 @@ pub async fn pump<M: WireMessage, H>(
                     written = &mut writing => match written {
                         Ok(()) => outgoing.closed().await,
                         Err(error) => {
-                            // The peer may have sent the reason why it closed.
+                            // Keep reading briefly, because the peer may have sent its reason for
+                            // closing.
                             let _ = timeout(LINGER, reading).await;
-        // An actor that has ended needs no message.
+        // Ignore send errors: the actor has already stopped.
         let _ = link.send(InboundFrame::Broke(broke(&error))).await;
-                            Closing::AtOnce
+                            Closing::Immediately
                         }
                     },
                     how = closed(&outgoing) => how,
                     () = &mut reading => {
-                        // The reader has passed the end to the actor, which now closes the link.
+                        // The reader has reported the end to the actor, which now closes the link.
                         match timeout(LINGER, &mut writing).await {
                             Ok(Ok(())) => outgoing.closed().await,
-                            _ => Closing::AtOnce,
+                            _ => Closing::Immediately,
                         }
                     }
                 }
@@ -66,30 +68,30 @@ pub async fn pump<M: WireMessage, H>(
     if how == Closing::Sent
         && let Ok(Err(error)) = timeout(LINGER, close(&mut reader, &mut writer)).await
     {
-        log::debug!("cannot close a connection in order: {error}");
+        log::debug!("cannot close a connection gracefully: {error}");
     }
     drop(held);
 }
 
-/// Waits until the link is closed, and then for as long as sending the queued bytes may take.
+/// Waits until the link is closed, plus the grace period for sending the queued bytes.
 async fn closed(outgoing: &Outgoing) -> Closing {
     if outgoing.closed().await == Closing::Sent {
         tokio::time::sleep(LINGER).await;
     }
-    Closing::AtOnce
+    Closing::Immediately
 }
 
-/// Closes the sending side, then reads until the peer closes. Closing a socket with unread data resets the connection,
-/// and the peer may lose what was sent last.
+/// Closes the sending side, then reads until the peer closes. Closing a socket with unread data
+/// resets the connection, and the peer may lose what was sent last.
 async fn close(
     reader: &mut (impl AsyncRead + Unpin),
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<()> {
     writer.shutdown().await?;
-    let mut scrap = [0; 4096];
+    let mut discarded = [0; 4096];
     let mut drained = 0;
     while drained < MAX_DRAINED_BYTES {
-        match reader.read(&mut scrap).await? {
+        match reader.read(&mut discarded).await? {
             0 => break,
             read => drained += read,
         }
@@ -131,8 +133,8 @@ async fn read<M: WireMessage>(
             },
             Err(error) => InboundFrame::Broke(End::Violated(error.to_string())),
         };
-        // The answer comes once the actor, or its owner, has handled the frame: a link is read no faster than its owner
-        // handles messages.
+        // The reply arrives only after the actor or its owner has handled the frame, so a link is
+        // read no faster than its owner handles messages.
         match link.send(frame).await {
             Ok(NextRead::Greeting) => {}
             Ok(NextRead::Packets(limits)) => {
@@ -144,7 +146,8 @@ async fn read<M: WireMessage>(
     }
 }
 
-/// Reads what has arrived into the buffer. The buffer grows by what has arrived, never by what a frame claims.
+/// Reads the available bytes into the buffer. The buffer grows only with the data received, never
+/// by a frame's claimed length.
 async fn more(reader: &mut (impl AsyncRead + Unpin), buffer: &mut BytesMut) -> io::Result<usize> {
     if buffer.is_empty() && buffer.capacity() > MAX_IDLE_BUFFER_BYTES {
         *buffer = BytesMut::new();
@@ -158,7 +161,7 @@ pub trait WireMessage: Serialize + DeserializeOwned + Send + Unpin + 'static {}
 
 impl<T: Serialize + DeserializeOwned + Send + Unpin + 'static> WireMessage for T {}
 
-/// Input that the reader received. The reader waits for the answer before it reads on.
+/// Input from the reader, which waits for the reply before it continues.
 #[derive(Message)]
 #[rtype(result = "NextRead")]
 pub enum InboundFrame<M: WireMessage> {
@@ -168,7 +171,7 @@ pub enum InboundFrame<M: WireMessage> {
     Packet(Packet<M>),
     /// Part of a frame was received.
     Progress,
-    /// Nothing more will come: the stream has ended or failed, or its bytes are not valid frames.
+    /// The stream has closed or failed, or contains invalid frames. Nothing follows.
     Broke(End),
 }
 
@@ -201,7 +204,7 @@ pub enum Closing {
     /// Once everything is sent.
     Sent,
     /// Without waiting for queued messages.
-    AtOnce,
+    Immediately,
 }
 
 impl Outgoing {
@@ -212,7 +215,7 @@ impl Outgoing {
         result
     }
 
-    /// Returns the number of bytes that wait to be sent, including those that the writer has taken.
+    /// Returns the number of unsent bytes, including those that the writer has taken.
     pub fn waiting(&self) -> usize {
         self.buffer.borrow().len() + self.in_flight.get()
     }
@@ -225,8 +228,8 @@ impl Outgoing {
         self.sent.notify_waiters();
     }
 
-    /// Returns the next bytes to send, or `None` once the queue is closed and has nothing more to send. The bytes of
-    /// the previous call count as sent.
+    /// Returns the next bytes to send, or `None` once the queue is closed and empty. The bytes from
+    /// the previous call are considered sent.
     pub async fn next(&self) -> Option<BytesMut> {
         loop {
             let bytes = self.buffer.borrow_mut().split();
@@ -242,7 +245,7 @@ impl Outgoing {
         }
     }
 
-    /// Waits until at most `max_waiting` bytes wait to be sent, or the queue is closed.
+    /// Waits until at most `max_waiting` bytes are unsent, or the queue is closed.
     pub async fn room(&self, max_waiting: usize) {
         while self.waiting() > max_waiting && self.closing.get().is_none() {
             self.sent.notified().await;

@@ -1,6 +1,8 @@
-//! TLS 1.3 with raw public keys (RFC 7250) on both sides: no certificates, no authorities, no names.
+//! TLS 1.3 with raw public keys (RFC 7250) on both sides: no certificates, no authorities, no
+//! names.
 //!
-//! No session is ever resumed, because a resumed session would not check again whether its key is trusted.
+//! No session is ever resumed, because a resumed session would not check again whether its key is
+//! trusted.
 
 use std::sync::Arc;
 
@@ -27,13 +29,15 @@ use rustls::{
 use super::core::Allowance;
 use crate::trust::TrustedKeys;
 
-/// The application protocol. It contains no version: Hello negotiates that, and can explain a mismatch in words.
+/// The application protocol. It has no version, because Hello negotiates that and can report a
+/// mismatch in a readable message.
 const ALPN: &[u8] = b"flotilla";
 
 /// The rule that decides which keys may have a link, and what each may send.
 #[derive(Clone, Debug)]
 pub enum Admission {
-    /// Any peer that proves it holds an Ed25519 key; only one message for keys that are not in this set.
+    /// Any peer that proves it holds an Ed25519 key; only one message for keys that are not in this
+    /// set.
     AnyKey(TrustedKeys),
     /// Only keys that are in this set at the time of the handshake.
     TrustedKeys(TrustedKeys),
@@ -51,7 +55,8 @@ impl Admission {
         }
     }
 
-    /// Whether a link of this key may go on with the allowance that it got in the handshake.
+    /// Whether a link with this key may continue with the allowance that it was granted in the
+    /// handshake.
     pub fn still_allows(&self, key: Fingerprint, granted: Allowance) -> bool {
         self.allowance(key)
             .is_some_and(|now| now == Allowance::Full || now == granted)
@@ -81,7 +86,7 @@ impl Tls {
     /// Creates the configuration for this identity and the keys that `admission` accepts.
     ///
     /// # Errors
-    /// [`TlsError`] if the TLS library rejects the key, which has not been seen with any key.
+    /// Returns a [`TlsError`] if the TLS library rejects the key, which has never been observed.
     pub fn new(identity: &SigningKey, admission: Admission) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
         let pkcs8 = identity.to_pkcs8_der()?;

@@ -1,16 +1,19 @@
-//! The membership of the network: which peers are present, from their UDP datagrams and from the results of dials.
+//! Network membership: tracks which peers are present, based on their UDP datagrams and the results
+//! of dials.
 //!
-//! The core is a pure state machine without clock and socket. Its inputs are datagrams with good signatures, and the
-//! results of dials. Its effects are datagrams to send, peers to dial, and peers that came or went. A datagram is a
-//! hint for a dial, never an authority: only a link whose handshake proved the key makes a peer [`Contact::Linked`].
+//! The core is a pure state machine (no clock or sockets). Its inputs are datagrams with valid
+//! signatures, and the results of dials. Its effects are datagrams to send, peers to dial, and
+//! peers that appeared or left. A datagram only suggests whom to dial, and is never authoritative:
+//! a peer becomes [`Contact::Linked`] only when a link's handshake proves its key.
 //!
-//! Rules: A peer announces itself every clamp(N x 0.3 s, 5 s, 300 s) for N peers, up to a fifth earlier by chance. A
-//! peer that is silent for three of *its* intervals is gone, unless it has a live link. Newcomers get a delayed reply
-//! if at most 20 peers are known. A datagram that is not newer than the newest one of its key is a replay.
+//! Rules: with N peers, each one announces itself every clamp(N x 0.3 s, 5 s, 300 s), less up to
+//! 20% jitter. A peer that is silent for three of *its own* intervals is gone, unless it has a live
+//! link. New peers receive a delayed reply if at most 20 peers are known. A datagram that is not
+//! newer than the newest one from its key is a replay.
 //!
-//! Limits: The table is bounded. A flood of new identities displaces unproven ones, the longest silent first. It can
-//! delay dials of strangers, nothing more. Every announcement contains its
-//! interval, so no peer counts as gone because others know fewer peers than it does.
+//! Limits: the table is bounded. A flood of new identities evicts unproven peers, longest silent
+//! first, so at worst it delays dials to unknown peers. Every announcement contains its sender's
+//! interval, so no peer is considered gone merely because others know fewer peers than it does.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -30,17 +33,18 @@ mod tests;
 
 pub use table::{Contact, Peer};
 
-/// With more proven peers than this, no peer replies to an announcement that went to all: together the peers announce
-/// often enough, and replies from all of them would be a storm.
+/// With more proven peers than this, multicast and broadcast announcements get no reply: the peers'
+/// regular announcements are frequent enough, and replies from all of them would cause a storm.
 const MAX_TO_REPLY: usize = 20;
-/// Maximum number of replies that may wait. More requests than this are an attack or a storm.
+/// Maximum number of pending replies. More requests than this indicate an attack or a storm.
 const MAX_REPLIES: usize = 64;
 /// Minimum time between two replies to one key.
 const REPLY_PAUSE: Duration = Duration::from_secs(4);
-/// Maximum random delay of a reply to an announcement that went to all, so that the replies of many peers do not
-/// collide.
+/// Maximum random delay before replying to a multicast or broadcast announcement, so that the
+/// replies of many peers do not collide.
 const REPLY_DELAY: Duration = Duration::from_secs(1);
-/// Maximum random delay of a reply to an announcement that went to this machine alone: no other machine replies.
+/// Maximum random delay before replying to a unicast announcement, to which no other machine
+/// replies.
 const DIRECT_REPLY_DELAY: Duration = Duration::from_millis(100);
 /// The first announcement is sent within this time.
 const FIRST_ANNOUNCE: Duration = Duration::from_millis(200);
@@ -48,28 +52,28 @@ const FIRST_ANNOUNCE: Duration = Duration::from_millis(200);
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of dials at a time: a flood of identities must not become a flood of connections.
 const MAX_DIALS: usize = 16;
-/// The wait after the first failed dial; each further failure doubles it.
+/// The backoff after the first failed dial, doubled on each additional failure.
 const FIRST_RETRY: Duration = Duration::from_secs(5);
-/// Maximum wait after a failed dial.
+/// Maximum backoff after a failed dial.
 const MAX_RETRY: Duration = Duration::from_secs(300);
-/// The wait after a lost link.
-const RELINK: Duration = Duration::from_secs(1);
+/// The delay before redialling after a lost link.
+const RELINK_DELAY: Duration = Duration::from_secs(1);
 
 /// The settings of the core.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// This machine's own key. Its datagrams are echoes.
     pub own: Fingerprint,
-    /// Addresses of peers to which announcements are also sent by unicast, for networks without multicast and
-    /// broadcast.
+    /// Addresses of peers to which announcements are also sent by unicast, for networks without
+    /// multicast and broadcast.
     pub static_peers: Vec<SocketAddr>,
     /// Maximum number of remembered peers, including gone ones; at least 1.
     pub capacity: usize,
 }
 
-/// The way in which a datagram was sent.
+/// How a datagram was delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum DeliveryMode {
     /// Through the multicast group.
     Group,
     /// By broadcast to a network.
@@ -81,16 +85,16 @@ pub enum Way {
 /// An input of the core.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A datagram with a good signature was received.
+    /// A datagram with a valid signature was received.
     Heard {
         /// The content of the datagram.
         datagram: Datagram,
-        /// The address of the sender, which nothing proves.
+        /// The sender's address, which is not authenticated.
         from: SocketAddr,
-        /// The way in which the datagram was sent.
-        way: Way,
+        /// How the datagram was delivered.
+        mode: DeliveryMode,
     },
-    /// The owner of the links reports.
+    /// A report from the owner of the links.
     Link(LinkFeedback),
     /// What this machine announces about itself has changed.
     OwnChanged,
@@ -111,7 +115,8 @@ pub enum LinkFeedback {
     DialFailed {
         /// The key that was dialled.
         fingerprint: Fingerprint,
-        /// True if an early retry is useless: another key answered, or the peer speaks another protocol.
+        /// Whether an early retry is useless, for example because a different key answered or the
+        /// peer's protocol is incompatible.
         hopeless: bool,
     },
     /// This key is trusted, but was not dialled.
@@ -127,9 +132,11 @@ pub enum LinkFeedback {
 pub enum Destination {
     /// All peers, on every interface.
     Everyone {
-        /// True if some peer's datagrams arrive over IPv6 only, so that interfaces with IPv4 must use IPv6 too.
+        /// Whether to use IPv6 even on interfaces that have IPv4, because some peer's datagrams
+        /// arrive over IPv6 only.
         ipv6_too: bool,
-        /// True if some peer's datagrams do not arrive through the group, so that the datagram must be broadcast too.
+        /// Whether to broadcast as well, because some peer's datagrams do not arrive through the
+        /// multicast group.
         broadcast_too: bool,
     },
     /// A single socket.
@@ -138,12 +145,12 @@ pub enum Destination {
 
 /// Why a peer is no longer present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Why {
-    /// The peer said Goodbye.
+pub enum GoneReason {
+    /// The peer sent Goodbye.
     Goodbye,
     /// Three of the peer's announcements did not arrive.
     Silent,
-    /// The table was full, and this was the unproven peer that was silent longest.
+    /// The table was full, and this unproven peer was evicted because it had been silent longest.
     Crowded,
 }
 
@@ -161,35 +168,36 @@ pub enum Effect {
     },
     /// Open a link to this peer, unless one exists, and check that it holds the key.
     Dial(Peer),
-    /// A peer appeared, or its addresses or properties changed. Changes of the sequence, the interval and the unicast
-    /// port alone are not reported.
+    /// A peer appeared, or its addresses or properties changed. Changes of the sequence, the
+    /// interval and the unicast port alone are not reported.
     Updated(Peer),
     /// A peer is no longer present.
     Gone {
         /// The key of the peer.
         fingerprint: Fingerprint,
         /// Why the peer is no longer listed.
-        why: Why,
+        why: GoneReason,
     },
 }
 
-/// Counters of datagrams with a good signature that announced nothing new.
+/// Counters of validly signed datagrams that announced nothing new.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
     /// This machine's own datagrams.
     pub own: u64,
     /// Datagrams older than the newest of their key, or repeated after the peer left.
     pub replayed: u64,
-    /// Further copies of the newest datagram, received another way.
+    /// Additional copies of the newest datagram, received by another route.
     pub duplicate: u64,
-    /// Datagrams of new peers when the table was full and no peer in it could be dropped.
+    /// Datagrams from new peers that were dropped because the table was full and no peer could be
+    /// evicted.
     pub refused: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct PlannedReply {
     to: SocketAddr,
-    /// The announcement went to this machine alone.
+    /// Whether the announcement was a unicast.
     direct: bool,
 }
 
@@ -211,9 +219,9 @@ pub struct MembershipCore {
 }
 
 impl MembershipCore {
-    /// Creates a core that knows no peers. Its first announcement comes within 0.2 s.
+    /// Creates a core with no peers. Its first announcement is sent within 0.2 s.
     pub fn new(settings: Settings, now: Instant, mut random: fastrand::Rng) -> Self {
-        let next_announce = Some(now + part(FIRST_ANNOUNCE, &mut random));
+        let next_announce = Some(now + random_fraction(FIRST_ANNOUNCE, &mut random));
         Self {
             settings,
             random,
@@ -227,20 +235,21 @@ impl MembershipCore {
         }
     }
 
-    /// Handles one input at time `now`, which never goes back. Appends the resulting effects to `effects`.
+    /// Handles one input at time `now`, which must be monotonic. Appends the resulting effects to
+    /// `effects`.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Heard {
                 datagram,
                 from,
-                way,
-            } => self.heard(now, &datagram, from, way, effects),
+                mode,
+            } => self.heard(now, &datagram, from, mode, effects),
             Input::Link(feedback) => self.feedback(now, feedback),
             Input::OwnChanged => self.announce_soon(now),
             Input::Tick => {}
             Input::Stop => self.leave(now, effects),
         }
-        self.do_what_is_due(now, effects);
+        self.handle_deadlines(now, effects);
         self.dial(effects);
     }
 
@@ -274,7 +283,7 @@ impl MembershipCore {
         now: Instant,
         datagram: &Datagram,
         from: SocketAddr,
-        way: Way,
+        mode: DeliveryMode,
         effects: &mut Vec<Effect>,
     ) {
         let fingerprint = datagram.fingerprint;
@@ -291,7 +300,7 @@ impl MembershipCore {
                 self.counters.replayed += 1;
             }
             Some(entry) if stamp == entry.stamp() => {
-                self.heard_again(now, datagram, from, way, effects);
+                self.heard_again(now, datagram, from, mode, effects);
             }
             Some(_) if datagram.kind == DatagramKind::Goodbye => {
                 let was_there = self.table.change(fingerprint, |entry| {
@@ -300,23 +309,23 @@ impl MembershipCore {
                     leave(entry, now)
                 });
                 if was_there == Some(true) {
-                    log::debug!("{fingerprint} has said Goodbye");
+                    log::debug!("{fingerprint} sent Goodbye");
                     effects.push(Effect::Gone {
                         fingerprint,
-                        why: Why::Goodbye,
+                        why: GoneReason::Goodbye,
                     });
                 }
             }
-            Some(_) => self.heard_news(now, datagram, from, way, effects),
+            Some(_) => self.heard_newer(now, datagram, from, mode, effects),
             // An unknown peer that leaves is of no interest.
             None if datagram.kind == DatagramKind::Goodbye => {}
             None => {
                 if self.make_room(effects) {
                     let mut entry = Entry::new(datagram.issuer, datagram.presence, now);
-                    // `heard_news` marks the peer as present.
+                    // `heard_newer` marks the peer as present.
                     entry.gone = Some(now);
                     self.table.insert(fingerprint, entry);
-                    self.heard_news(now, datagram, from, way, effects);
+                    self.heard_newer(now, datagram, from, mode, effects);
                 } else {
                     self.counters.refused += 1;
                 }
@@ -324,41 +333,41 @@ impl MembershipCore {
         }
     }
 
-    /// Handles another copy of a peer's newest datagram, received another way .
+    /// Handles another copy of a peer's newest datagram, received by another route.
     fn heard_again(
         &mut self,
         now: Instant,
         datagram: &Datagram,
         from: SocketAddr,
-        way: Way,
+        mode: DeliveryMode,
         effects: &mut Vec<Effect>,
     ) {
         self.counters.duplicate += 1;
         let fingerprint = datagram.fingerprint;
         let updated = self.table.change(fingerprint, |entry| {
-            if way == Way::Group {
+            if mode == DeliveryMode::Group {
                 entry.by_group = Some(now);
             }
-            let news = entry.heard_also_from(from, now);
-            news.then(|| entry.peer(fingerprint))
+            let is_new = entry.heard_also_from(from, now);
+            is_new.then(|| entry.peer(fingerprint))
         });
         effects.extend(updated.flatten().map(Effect::Updated));
     }
 
-    /// Handles a new datagram of a peer that is not Goodbye.
-    fn heard_news(
+    /// Handles a new datagram from a peer, other than Goodbye.
+    fn heard_newer(
         &mut self,
         now: Instant,
         datagram: &Datagram,
         from: SocketAddr,
-        way: Way,
+        mode: DeliveryMode,
         effects: &mut Vec<Effect>,
     ) {
         let fingerprint = datagram.fingerprint;
         let presence = datagram.presence;
         self.last_ticket += 1;
-        let news = self.table.change(fingerprint, |entry| {
-            // A peer that has restarted counts as newly arrived, and may have moved.
+        let outcome = self.table.change(fingerprint, |entry| {
+            // A peer that has restarted is treated as newly arrived, and may have moved.
             let before = entry.presence;
             let rebooted = presence.boot != before.boot;
             let arrived = entry.gone.take().is_some() || rebooted;
@@ -367,17 +376,17 @@ impl MembershipCore {
             }
             entry.presence = presence;
             entry.last_heard = now;
-            if way == Way::Group {
+            if mode == DeliveryMode::Group {
                 entry.by_group = Some(now);
             }
 
             // Only a peer that has this machine in its configuration announces itself by unicast.
-            let distant = way == Way::Direct && datagram.kind == DatagramKind::Announce;
+            let distant = mode == DeliveryMode::Direct && datagram.kind == DatagramKind::Announce;
             let newly_distant = distant && !entry.distant;
             entry.distant |= distant;
             let ports = |p: &Presence| (p.work_port, p.status_port);
             let moved = entry.heard_from(from, now) || ports(&presence) != ports(&before);
-            // These fields change all the time, and are no news to anybody.
+            // These fields change all the time, so ignore them when looking for changes.
             let as_before = Presence {
                 sequence: before.sequence,
                 interval: before.interval,
@@ -385,7 +394,7 @@ impl MembershipCore {
                 ..presence
             };
 
-            // A peer that has restarted or moved may answer now, so it does not wait for its retry.
+            // A peer that has restarted or moved may answer now, so skip its backoff.
             let dial = match entry.contact {
                 Contact::None => true,
                 Contact::Spare => arrived || moved,
@@ -398,7 +407,7 @@ impl MembershipCore {
             let updated = arrived || moved || newly_distant || as_before != before;
             (arrived, updated.then(|| entry.peer(fingerprint)))
         });
-        let Some((arrived, updated)) = news else {
+        let Some((arrived, updated)) = outcome else {
             return;
         };
         if arrived {
@@ -406,8 +415,9 @@ impl MembershipCore {
         }
         effects.extend(updated.map(Effect::Updated));
         if datagram.kind == DatagramKind::Announce {
-            let direct = way == Way::Direct;
-            // A peer that has this machine's address in its configuration may receive nothing else from here.
+            let direct = mode == DeliveryMode::Direct;
+            // Always reply to a unicast, since its sender may receive nothing else from this
+            // machine.
             if direct || arrived {
                 let to = with_port(from, presence.unicast_port);
                 self.reply(now, fingerprint, PlannedReply { to, direct });
@@ -415,14 +425,14 @@ impl MembershipCore {
         }
     }
 
-    /// Plans a reply, unless there was one recently.
+    /// Schedules a reply, unless there was one recently.
     fn reply(&mut self, now: Instant, fingerprint: Fingerprint, reply: PlannedReply) {
         let direct = reply.direct;
         let suppressed = !direct && self.table.count_proven() > MAX_TO_REPLY;
         if suppressed || self.next_announce.is_none() || self.replies.len() >= MAX_REPLIES {
             return;
         }
-        let delay = part(
+        let delay = random_fraction(
             if direct {
                 DIRECT_REPLY_DELAY
             } else {
@@ -443,7 +453,8 @@ impl MembershipCore {
         }
     }
 
-    /// Makes room for one more peer, if necessary by dropping an unproven one. Returns whether there is room.
+    /// Makes room for one more peer, evicting an unproven one if necessary. Returns whether there
+    /// is room.
     fn make_room(&mut self, effects: &mut Vec<Effect>) -> bool {
         if self.table.len() < self.settings.capacity.max(1) {
             return true;
@@ -458,7 +469,7 @@ impl MembershipCore {
         {
             effects.push(Effect::Gone {
                 fingerprint,
-                why: Why::Crowded,
+                why: GoneReason::Crowded,
             });
         }
         true
@@ -485,7 +496,7 @@ impl MembershipCore {
                     if entry.contact == Contact::Linked {
                         entry.contact = Contact::Failed {
                             attempts: 0,
-                            retry: now + RELINK,
+                            retry: now + RELINK_DELAY,
                         };
                     }
                 });
@@ -518,7 +529,7 @@ impl MembershipCore {
             } else {
                 retry_delay(entry.dials)
             };
-            log::debug!("{fingerprint} is dialled again within {} s", wait.as_secs());
+            log::debug!("redialling {fingerprint} within {} s", wait.as_secs());
             entry.dials += 1;
             entry.contact = Contact::Failed {
                 attempts: entry.dials,
@@ -537,11 +548,11 @@ impl MembershipCore {
     fn leave(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.next_announce.take().is_some() {
             self.replies.clear();
-            self.tell_everyone(now, DatagramKind::Goodbye, effects);
+            self.send_to_everyone(now, DatagramKind::Goodbye, effects);
         }
     }
 
-    fn do_what_is_due(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    fn handle_deadlines(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         while let Some((due, fingerprint)) = self.table.first_due()
             && due <= now
         {
@@ -550,9 +561,10 @@ impl MembershipCore {
         if self.next_announce.is_some_and(|due| due <= now) {
             let peers = self.table.count_proven() + 1;
             self.interval = interval(peers);
-            // This announcement answers peers that announced themselves to all.
+            // This announcement makes pending replies to multicast and broadcast announcements
+            // redundant.
             self.replies.retain(|_, reply| reply.direct);
-            self.tell_everyone(now, DatagramKind::Announce, effects);
+            self.send_to_everyone(now, DatagramKind::Announce, effects);
             self.last_announce = Some(now);
             let next = shortened(Duration::from_secs(self.interval.into()), &mut self.random);
             self.next_announce = Some(now + next);
@@ -571,7 +583,8 @@ impl MembershipCore {
         }
     }
 
-    /// Handles an entry that is due: forgets a peer that is gone, marks a silent one as gone, or queues the next dial.
+    /// Handles an entry that is due: forgets a peer that is gone, marks a silent one as gone, or
+    /// queues the next dial.
     fn entry_is_due(&mut self, now: Instant, fingerprint: Fingerprint, effects: &mut Vec<Effect>) {
         let Some(entry) = self.table.get(fingerprint) else {
             return;
@@ -583,7 +596,7 @@ impl MembershipCore {
             self.table.change(fingerprint, |entry| leave(entry, now));
             effects.push(Effect::Gone {
                 fingerprint,
-                why: Why::Silent,
+                why: GoneReason::Silent,
             });
         } else {
             self.last_ticket += 1;
@@ -593,7 +606,7 @@ impl MembershipCore {
         }
     }
 
-    fn tell_everyone(&self, now: Instant, kind: DatagramKind, effects: &mut Vec<Effect>) {
+    fn send_to_everyone(&self, now: Instant, kind: DatagramKind, effects: &mut Vec<Effect>) {
         let interval = self.interval;
         let everyone = Destination::Everyone {
             ipv6_too: self.table.live().any(|(_, entry)| entry.ipv6_only()),
@@ -607,7 +620,7 @@ impl MembershipCore {
             kind,
             interval,
         });
-        // A configured peer may never have been heard.
+        // Static peers are always included, even if nothing was ever received from them.
         let statics = self
             .settings
             .static_peers
@@ -629,7 +642,7 @@ impl MembershipCore {
     }
 }
 
-/// Returns the wait after a failed dial, if this many have failed before it.
+/// Returns the backoff after a failed dial, given the number of earlier failures.
 pub fn retry_delay(failures: u32) -> Duration {
     FIRST_RETRY
         .saturating_mul(1 << failures.min(10))
@@ -645,8 +658,8 @@ fn leave(entry: &mut Entry, now: Instant) -> bool {
     entry.gone.replace(now).is_none()
 }
 
-/// Returns the seconds between announcements of one peer if there are this many peers: all of them together send about
-/// three per second, within limits.
+/// Returns each peer's announcement interval in seconds, chosen so that all `peers` together send
+/// about three per second, within limits.
 fn interval(peers: usize) -> u16 {
     let (shortest, longest) = INTERVAL_LIMITS;
     let wanted = peers.saturating_mul(3).div_ceil(10);
@@ -655,12 +668,13 @@ fn interval(peers: usize) -> u16 {
         .clamp(shortest, longest)
 }
 
-/// Shortens a time by a random part of up to a fifth. The result is never longer, so a promised interval is kept.
+/// Shortens a duration by up to 20% at random. The result is never longer, so a promised interval
+/// is kept.
 fn shortened(time: Duration, random: &mut fastrand::Rng) -> Duration {
-    time - part(time / 5, random)
+    time - random_fraction(time / 5, random)
 }
 
-/// Returns a random part of this time.
-fn part(time: Duration, random: &mut fastrand::Rng) -> Duration {
+/// Returns a random fraction of a duration.
+fn random_fraction(time: Duration, random: &mut fastrand::Rng) -> Duration {
     time.mul_f64(random.f64())
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::datagram::DATAGRAM_SIZE;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, Presence};
 
-use super::{Destination, Effect, Input, LinkFeedback, MembershipCore, Settings, Way};
+use super::{DeliveryMode, Destination, Effect, Input, LinkFeedback, MembershipCore, Settings};
 
 /// Size of the IPv4 and UDP headers, in bytes.
 const HEADERS: usize = 28;
@@ -112,11 +112,11 @@ impl Group {
                     self.sequences[n] += 1;
                     let datagram = datagram(n, kind, self.sequences[n], interval);
                     self.sent[n] += ON_THE_WIRE;
-                    let (to, way) = match to {
+                    let (to, mode) = match to {
                         Destination::Everyone { .. } => {
-                            ((0..self.cores.len()).collect(), Way::Group)
+                            ((0..self.cores.len()).collect(), DeliveryMode::Group)
                         }
-                        Destination::One(to) => (vec![number(to)], Way::Direct),
+                        Destination::One(to) => (vec![number(to)], DeliveryMode::Direct),
                     };
                     for receiver in to {
                         if receiver != n {
@@ -127,7 +127,7 @@ impl Group {
                                 Input::Heard {
                                     datagram,
                                     from: address(n),
-                                    way,
+                                    mode,
                                 },
                             );
                         }
@@ -170,7 +170,8 @@ fn a_few_peers_find_each_other_within_two_seconds() {
     );
 }
 
-/// Regression: after 6,000 made-up keys, a machine with a new key heard nothing of its peer for minutes.
+/// Regression: after 6,000 made-up keys, a machine with a new key heard nothing of its peer for
+/// minutes.
 #[test]
 fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
     let begun = Instant::now();
@@ -190,7 +191,7 @@ fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
         Input::Heard {
             datagram,
             from: address(n),
-            way: Way::Group,
+            mode: DeliveryMode::Group,
         }
     };
     for n in 2..6002 {

@@ -8,11 +8,12 @@ use flotilla_messages::{Fingerprint, Presence};
 
 use crate::{canonical, is_link_local};
 
-/// A peer is gone after a silence of this many of its intervals.
-const MISSED: u32 = 3;
+/// A peer is considered gone after this many missed announcement intervals.
+const MAX_MISSED_INTERVALS: u32 = 3;
 /// How long a peer that is gone is remembered, so that its old datagrams are recognized as replays.
-const REMEMBERED: Duration = Duration::from_secs(600);
-/// Maximum number of addresses kept for a peer. A machine with more addresses can be reached at one of these.
+const GONE_RETENTION: Duration = Duration::from_secs(600);
+/// Maximum number of addresses kept for a peer. A machine with more addresses can be reached at one
+/// of these.
 const MAX_ADDRESSES: usize = 4;
 
 /// A peer, with the fields that only the core needs.
@@ -27,7 +28,8 @@ pub(super) struct Entry {
     pub(super) by_group: Option<Instant>,
     pub(super) contact: Contact,
     pub(super) distant: bool,
-    /// Whether the peer has been linked or spare since it appeared, so that it is no stranger.
+    /// Whether the peer has been linked or spare since it appeared, which proves that it is not a
+    /// made-up identity.
     pub(super) proven: bool,
     /// When the peer left or fell silent.
     pub(super) gone: Option<Instant>,
@@ -35,7 +37,7 @@ pub(super) struct Entry {
     pub(super) replied: Option<Instant>,
     /// The number of dials that failed in a row.
     pub(super) dials: u32,
-    /// The place in the queue for a dial.
+    /// The peer's position in the dial queue.
     pub(super) ticket: u64,
 }
 
@@ -57,18 +59,19 @@ impl Entry {
         }
     }
 
-    /// Returns the boot number and the sequence of the newest datagram; every datagram of a peer has a larger pair.
+    /// Returns the boot and sequence numbers of the newest datagram. The pair increases with every
+    /// datagram from a peer.
     pub(super) fn stamp(&self) -> (u64, u64) {
         (self.presence.boot, self.presence.sequence)
     }
 
-    /// Returns how long the peer may be silent before it counts as gone.
+    /// Returns how long the peer may be silent before it is considered gone.
     pub(super) fn max_silence(&self) -> Duration {
-        Duration::from_secs(self.presence.interval.into()) * MISSED
+        Duration::from_secs(self.presence.interval.into()) * MAX_MISSED_INTERVALS
     }
 
-    /// Notes that the newest datagram came from this address, and drops addresses without datagrams for too long.
-    /// Returns whether the address is new.
+    /// Records that the newest datagram came from this address, and drops addresses that have been
+    /// silent for too long. Returns whether the address is new.
     pub(super) fn heard_from(&mut self, address: SocketAddr, now: Instant) -> bool {
         let known = self.addresses.iter().any(|(known, _)| *known == address);
         let max_silence = self.max_silence();
@@ -79,9 +82,9 @@ impl Entry {
         !known
     }
 
-    /// Notes that a copy of the newest datagram came from this address: the host has several addresses, or another machine
-    /// repeats what it received. Such an address comes last and never displaces another one. Returns whether it was
-    /// added.
+    /// Records that a copy of the newest datagram came from this address, either because the host
+    /// has several addresses or because another machine replayed it. Such an address is added last
+    /// and never displaces another one. Returns whether it was added.
     pub(super) fn heard_also_from(&mut self, address: SocketAddr, now: Instant) -> bool {
         if let Some((_, heard)) = self
             .addresses
@@ -117,26 +120,27 @@ impl Entry {
     /// Returns when the core must handle this entry, if ever.
     fn due(&self) -> Option<Instant> {
         match (self.contact, self.gone) {
-            // A live link is better evidence than a datagram, and a dial always ends.
+            // No expiry is needed: a live link is better evidence than a datagram, and a dial
+            // always reports its result.
             (Contact::Linked, _) | (Contact::Dialling, Some(_)) => None,
-            (_, Some(gone)) => Some(gone + REMEMBERED),
+            (_, Some(gone)) => Some(gone + GONE_RETENTION),
             (Contact::Failed { retry, .. }, None) => Some(retry.min(self.expiry())),
             (_, None) => Some(self.expiry()),
         }
     }
 
-    /// Returns when the peer counts as gone if it stays silent.
+    /// Returns when the peer will be considered gone if it stays silent.
     pub(super) fn expiry(&self) -> Instant {
         self.last_heard + self.max_silence()
     }
 
-    /// Lets the peer wait for a dial, behind those with lower tickets.
+    /// Queues the peer for a dial, behind those with lower tickets.
     pub(super) fn queue_for_dial(&mut self, ticket: u64) {
         self.contact = Contact::Waiting;
         self.ticket = ticket;
     }
 
-    /// Ends a dial that was not needed.
+    /// Marks the peer as spare: it is trusted, but the requested dial was not needed.
     pub(super) fn set_spare(&mut self) {
         self.proven = true;
         if self.contact == Contact::Dialling {
@@ -144,7 +148,7 @@ impl Entry {
         }
     }
 
-    /// Whether a newcomer may take the place of this entry.
+    /// Whether this entry may be evicted to make room for a new peer.
     fn expendable(&self) -> bool {
         !self.proven && !matches!(self.contact, Contact::Linked | Contact::Dialling)
     }
@@ -172,7 +176,7 @@ pub(super) struct PeerTable {
     due: BTreeSet<(Instant, Fingerprint)>,
     /// Unproven peers, by the time of their last datagram.
     expendable: BTreeSet<(Instant, Fingerprint)>,
-    /// Peers that wait for a dial: proven ones first, then in the order of their tickets.
+    /// The dial queue: proven peers first, then in ticket order.
     waiting: BTreeSet<(bool, u64, Fingerprint)>,
     dialling: usize,
     proven: usize,
@@ -191,8 +195,9 @@ impl PeerTable {
             .map(|(key, entry)| (*key, entry))
     }
 
-    /// Returns the number of present peers that are no strangers. Only they may make this machine quieter: anybody can make
-    /// up keys, and rarer announcements would delay the news of a revocation.
+    /// Returns the number of present, proven peers. Only these may lengthen the announcement
+    /// interval: anyone can generate keys, and rarer announcements would delay the propagation of a
+    /// revocation.
     pub(super) fn count_proven(&self) -> usize {
         self.proven
     }
@@ -281,19 +286,21 @@ impl PeerTable {
 pub enum Contact {
     /// No dial has been requested since the peer appeared.
     None,
-    /// The peer waits for its turn to be dialled.
+    /// The peer is queued for a dial.
     Waiting,
     /// A dial is in progress.
     Dialling,
     /// A link is up, so the peer has proved that it holds the key.
     Linked,
-    /// The peer is trusted, and the owner of the links decides when to dial it. It is reminded if the peer restarts or moves.
+    /// The peer is trusted, and the owner of the links decides when to dial it. The owner is
+    /// notified again if the peer restarts or moves.
     Spare,
     /// The last dial failed, or the link was lost.
     Failed {
         /// The number of dials that failed in a row; 0 after a lost link.
         attempts: u32,
-        /// When the next dial is due. A new address, port or boot number of the peer causes one earlier.
+        /// When the next dial is due. It happens earlier if the peer's address, port or boot number
+        /// changes.
         retry: Instant,
     },
 }
@@ -301,20 +308,22 @@ pub enum Contact {
 /// A peer, as described by its latest datagram and by dials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// The fingerprint of its key. Before [`Contact::Linked`], only the signature of a datagram supports it.
+    /// The fingerprint of the peer's key. Until [`Contact::Linked`], it is backed only by a
+    /// datagram's signature.
     pub fingerprint: Fingerprint,
     /// The key itself, which has signed its datagrams.
     pub key: [u8; 32],
     /// The content of its latest datagram.
     pub presence: Presence,
-    /// The addresses that its datagrams came from, with port 0; at most four. The latest comes first, and link-local
-    /// ones come last, since they are valid on one link only.
+    /// The addresses that its datagrams came from, with port 0; at most four. The latest comes
+    /// first, and link-local ones come last, since they are valid on one link only.
     pub addresses: Vec<SocketAddr>,
     /// When its latest datagram arrived.
     pub last_heard: Instant,
     /// The state of its link.
     pub contact: Contact,
-    /// Whether it announces itself to this machine by unicast, so that other peers may not hear it.
+    /// Whether the peer announces itself to this machine by unicast, in which case other peers may
+    /// not see it.
     pub distant: bool,
 }
 

@@ -37,7 +37,13 @@ fn presence(boot: u64, sequence: u64) -> Presence {
     }
 }
 
-fn heard_as(n: u16, kind: DatagramKind, presence: Presence, from: SocketAddr, way: Way) -> Input {
+fn heard_as(
+    n: u16,
+    kind: DatagramKind,
+    presence: Presence,
+    from: SocketAddr,
+    mode: DeliveryMode,
+) -> Input {
     let datagram = Datagram {
         issuer: [0; 32],
         fingerprint: name(n),
@@ -47,7 +53,7 @@ fn heard_as(n: u16, kind: DatagramKind, presence: Presence, from: SocketAddr, wa
     Input::Heard {
         datagram,
         from,
-        way,
+        mode,
     }
 }
 
@@ -57,7 +63,7 @@ fn announce(n: u16, boot: u64, sequence: u64, from: u8) -> Input {
         DatagramKind::Announce,
         presence(boot, sequence),
         address(from),
-        Way::Group,
+        DeliveryMode::Group,
     )
 }
 
@@ -67,7 +73,7 @@ fn goodbye(n: u16, boot: u64, sequence: u64) -> Input {
         DatagramKind::Goodbye,
         presence(boot, sequence),
         address(1),
-        Way::Group,
+        DeliveryMode::Group,
     )
 }
 
@@ -185,7 +191,13 @@ fn a_new_label_is_news() {
             label,
             ..presence(1, sequence)
         };
-        let heard = heard_as(1, DatagramKind::Announce, presence, address(1), Way::Group);
+        let heard = heard_as(
+            1,
+            DatagramKind::Announce,
+            presence,
+            address(1),
+            DeliveryMode::Group,
+        );
         let news = updates(&host.at(seconds(1), heard));
         (news, host.peer(name(1)).unwrap().presence.label)
     };
@@ -208,7 +220,7 @@ fn link_local_addresses_come_last() {
                 DatagramKind::Announce,
                 presence(1, sequence),
                 from,
-                Way::Group,
+                DeliveryMode::Group,
             ),
         );
         let peer = host.peer(name(1)).unwrap();
@@ -268,7 +280,7 @@ fn a_peer_returns_after_goodbye_only_by_a_restart_not_by_a_replay() {
         effects,
         [Effect::Gone {
             fingerprint: name(1),
-            why: Why::Goodbye
+            why: GoneReason::Goodbye
         }]
     );
     for sequence in [1, 2] {
@@ -305,12 +317,13 @@ fn a_peer_is_gone_after_three_missed_announcements() {
         seconds(16),
         Effect::Gone {
             fingerprint: name(1),
-            why: Why::Silent,
+            why: GoneReason::Silent,
         },
     );
     assert!(effects.contains(&gone));
     assert_eq!(host.core.peers().count(), 0);
-    // The peer is remembered for ten minutes, so that its replays are recognized, and then forgotten.
+    // The peer is remembered for ten minutes, so that its replays are recognized, and then
+    // forgotten.
     assert_eq!(host.core.remembered(), 1);
     host.pass(seconds(700));
     assert_eq!(host.core.remembered(), 0);
@@ -328,7 +341,7 @@ fn a_link_outlives_silence_and_its_end_is_the_peers_end() {
         effects,
         [Effect::Gone {
             fingerprint: name(1),
-            why: Why::Silent
+            why: GoneReason::Silent
         }]
     );
 }
@@ -400,7 +413,13 @@ fn a_peer_that_changes_is_never_stale() {
     };
     let effects = host.at(
         seconds(2),
-        heard_as(1, DatagramKind::Announce, more, address(1), Way::Group),
+        heard_as(
+            1,
+            DatagramKind::Announce,
+            more,
+            address(1),
+            DeliveryMode::Group,
+        ),
     );
     assert_eq!((updates(&effects), dials(&effects)), (1, vec![]));
     let peer = host.peer(name(1)).unwrap();
@@ -420,14 +439,21 @@ fn a_peer_that_changes_is_never_stale() {
             hopeless: true,
         }),
     );
-    // A new port causes one too, and so does a restart, after which all earlier addresses are forgotten.
+    // A new port causes one too, and so does a restart, after which all earlier addresses are
+    // forgotten.
     let moved = Presence {
         status_port: 1,
         ..presence(1, 4)
     };
     let effects = host.at(
         seconds(4),
-        heard_as(1, DatagramKind::Announce, moved, address(2), Way::Group),
+        heard_as(
+            1,
+            DatagramKind::Announce,
+            moved,
+            address(2),
+            DeliveryMode::Group,
+        ),
     );
     assert_eq!(dials(&effects), [name(1)]);
     host.at(
@@ -447,7 +473,8 @@ fn a_peer_that_changes_is_never_stale() {
 fn an_address_not_heard_from_is_dropped_and_a_copy_of_a_datagram_never_comes_first() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
-    // The same datagram from another address, repeated by some host or sent from the host's other interface.
+    // The same datagram from another address, repeated by some host or sent from the host's other
+    // interface.
     let effects = host.at(seconds(1), announce(1, 1, 1, 66));
     assert_eq!((updates(&effects), dials(&effects)), (1, vec![]));
     let hosts = |host: &Host| host.peer(name(1)).unwrap().addresses;
@@ -499,7 +526,13 @@ fn several_peers_on_one_host_are_several_peers() {
         };
         host.at(
             seconds(1),
-            heard_as(n, DatagramKind::Announce, ports, address(1), Way::Group),
+            heard_as(
+                n,
+                DatagramKind::Announce,
+                ports,
+                address(1),
+                DeliveryMode::Group,
+            ),
         );
     }
     let ports: Vec<u16> = host
@@ -544,7 +577,7 @@ fn above_twenty_peers_only_direct_announcements_are_answered() {
             DatagramKind::Announce,
             presence(1, 1),
             address(9),
-            Way::Direct,
+            DeliveryMode::Direct,
         ),
     );
     assert_eq!(answered(&mut host, 4), 1);
@@ -557,7 +590,7 @@ fn above_twenty_peers_only_direct_announcements_are_answered() {
                 DatagramKind::Announce,
                 presence(1, sequence),
                 address(9),
-                Way::Direct,
+                DeliveryMode::Direct,
             ),
         );
     }
@@ -569,7 +602,7 @@ fn above_twenty_peers_only_direct_announcements_are_answered() {
             DatagramKind::Announce,
             presence(1, 100),
             address(9),
-            Way::Direct,
+            DeliveryMode::Direct,
         ),
     );
     assert_eq!(answered(&mut host, 9), 1);
@@ -585,7 +618,7 @@ fn replies_and_goodbyes_are_never_answered() {
             DatagramKind::Reply,
             presence(1, 1),
             address(1),
-            Way::Direct,
+            DeliveryMode::Direct,
         ),
     );
     host.at(
@@ -595,7 +628,7 @@ fn replies_and_goodbyes_are_never_answered() {
             DatagramKind::Goodbye,
             presence(1, 1),
             address(1),
-            Way::Direct,
+            DeliveryMode::Direct,
         ),
     );
     let effects = host.pass(seconds(10));
@@ -618,7 +651,7 @@ fn a_flood_of_identities_is_bounded_and_leaves_proven_peers_alone() {
                 Effect::Dial(_) => dialled += 1,
                 Effect::Gone {
                     fingerprint,
-                    why: Why::Crowded,
+                    why: GoneReason::Crowded,
                 } => crowded.push(fingerprint),
                 _ => {}
             }
@@ -739,7 +772,7 @@ fn other_ways_are_used_while_somebody_needs_them() {
             DatagramKind::Announce,
             presence(1, 1),
             address(2),
-            Way::Broadcast,
+            DeliveryMode::Broadcast,
         ),
     );
     assert_eq!(flags(&mut host, seconds(11)), Some((false, true)));
@@ -748,7 +781,13 @@ fn other_ways_are_used_while_somebody_needs_them() {
         .unwrap_or_else(|_| "[fe80::1]:9993".parse().unwrap());
     host.at(
         seconds(11),
-        heard_as(3, DatagramKind::Announce, presence(1, 1), v6, Way::Group),
+        heard_as(
+            3,
+            DatagramKind::Announce,
+            presence(1, 1),
+            v6,
+            DeliveryMode::Group,
+        ),
     );
     assert_eq!(flags(&mut host, seconds(16)), Some((true, true)));
     assert_eq!(flags(&mut host, seconds(60)), Some((false, false)));
@@ -760,17 +799,21 @@ fn step() -> impl Strategy<Value = (u64, Input)> {
     let kind = prop_oneof![
         6 => Just(DatagramKind::Announce), 2 => Just(DatagramKind::Reply), 1 => Just(DatagramKind::Goodbye),
     ];
-    let way = prop_oneof![Just(Way::Group), Just(Way::Broadcast), Just(Way::Direct)];
+    let mode = prop_oneof![
+        Just(DeliveryMode::Group),
+        Just(DeliveryMode::Broadcast),
+        Just(DeliveryMode::Direct)
+    ];
     let heard = (
         peer.clone(),
         kind,
         0_u64..3,
         0_u64..12,
         1_u8..8,
-        way,
+        mode,
         5_u16..30,
     )
-        .prop_map(|(n, kind, boot, sequence, from, way, interval)| {
+        .prop_map(|(n, kind, boot, sequence, from, mode, interval)| {
             heard_as(
                 n,
                 kind,
@@ -779,7 +822,7 @@ fn step() -> impl Strategy<Value = (u64, Input)> {
                     ..presence(boot, sequence)
                 },
                 address(from),
-                way,
+                mode,
             )
         });
     let input = prop_oneof![

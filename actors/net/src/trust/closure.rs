@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::Fingerprint;
 
-/// The number of approvals that a search allows for each key that it may reach.
+/// The mean number of approvals allowed per key. The search's total budget is this times its key
+/// limit.
 pub const MEAN_APPROVALS: usize = 100;
 
-/// How a key was reached: by a shortest chain. Among several shortest ones, the chain through the lowest fingerprints
-/// counts.
+/// The last step of a shortest chain to a key. Among several shortest chains, the one through the
+/// lowest fingerprints wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Step {
     /// The key that approves this one; `None` at depth 1, where this machine approves it.
@@ -23,9 +24,9 @@ pub struct Closure {
 }
 
 impl Closure {
-    /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. An excluded key is neither
-    /// reached nor passed through. Stops at `max_keys`, or earlier if they have [`MEAN_APPROVALS`] times as many
-    /// approvals; the nearest keys are always among them.
+    /// Searches breadth-first from `roots` (depth 1) along `approvals`, up to `depth`. An excluded
+    /// key is neither reached nor traversed. Stops after `max_keys` keys, or once the reached keys
+    /// hold [`MEAN_APPROVALS`] times that many approvals. The nearest keys are always included.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,

@@ -1,6 +1,6 @@
-//! The decisions about trust, as a pure state machine.
+//! The trust logic, as a pure state machine.
 //!
-//! Time is an argument, in seconds since 1970. Equal inputs give equal effects.
+//! The time is passed in as seconds since 1970, so the core is deterministic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,28 +13,30 @@ use flotilla_messages::statement::{
 
 use super::closure::{Closure, MEAN_APPROVALS};
 use super::effect::{Effect, Refusal, TrustRecord};
-use super::standing::{Revoked, WholeGraph};
+use super::status::{Revoked, WholeGraph};
 
-/// How often this machine's statement is renewed, in seconds: daily, so that six renewals in a row may fail.
+/// How often this machine's statement is renewed, in seconds: daily, so that six renewals in a row
+/// may fail.
 pub const RENEWAL: u64 = 24 * 60 * 60;
 
-/// Maximum number of keys that are trusted at a time; the nearest ones come first. Bounds what one careless or hostile
-/// peer can make every other machine remember.
+/// Maximum number of keys that are trusted at a time; the nearest ones come first. Bounds what one
+/// careless or hostile peer can make every other machine remember.
 pub const MAX_TRUSTED: usize = 10_000;
 
-/// Maximum number of statements kept of untrusted keys that trust this machine. They are kept in memory only.
+/// Maximum number of statements kept from strangers: untrusted keys that approve this machine.
+/// These statements are kept in memory only.
 pub const MAX_STRANGERS: usize = 64;
 
-/// Minimum time in seconds between two statements issued in answer to a foreign use of this machine's key: two machines
-/// with one key must not outbid each other all day.
-const MIN_ANSWER_INTERVAL: u64 = 60 * 60;
+/// Minimum time in seconds between two statements issued in response to another machine using this
+/// key, so that two machines with the same key do not keep outbidding each other's serials.
+const MIN_REPUBLISH_INTERVAL: u64 = 60 * 60;
 
 /// How far trust reaches from the keys approved here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// Whether the approvals of trusted keys count at all.
+    /// Whether to trust keys that are approved by trusted keys.
     pub transitive: bool,
-    /// Maximum number of keys in a chain: 1 allows only keys approved here. 0 counts as 1.
+    /// Maximum number of keys in a chain: 1 allows only keys approved here. 0 is treated as 1.
     pub depth: u32,
 }
 
@@ -59,12 +61,12 @@ impl Policy {
     }
 }
 
-/// What is known of a peer without a link, apart from statements.
+/// What is known about an unlinked peer from sources other than its statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndirectState {
     /// The key of the peer.
     pub key: Fingerprint,
-    /// The serial of its statement, as it has announced it.
+    /// The statement serial that the peer has announced.
     pub serial: u64,
     /// Whether an earlier link has shown that it trusts this machine.
     pub has_accepted: bool,
@@ -99,7 +101,7 @@ pub enum Input {
         /// The received statement.
         statement: SignedStatement,
     },
-    /// Someone claims that this key's current statement has this serial. Only a hint.
+    /// An unverified claim that this key's current statement has this serial.
     Announced {
         /// The key that issues the statement.
         issuer: Fingerprint,
@@ -129,7 +131,7 @@ pub struct TrustCore {
     pub(super) barred: BTreeSet<Fingerprint>,
     /// The latest statement of each issuer that is or was trusted.
     pub(super) statements: BTreeMap<Fingerprint, SignedStatement>,
-    /// Statements of untrusted keys that trust this machine; each of them approves this machine's key.
+    /// Statements from untrusted keys that approve this machine's key.
     pub(super) strangers: BTreeMap<Fingerprint, SignedStatement>,
     /// The latest revocations of this machine, the oldest first.
     revocations: Vec<Revocation>,
@@ -141,13 +143,14 @@ pub struct TrustCore {
     serial: u64,
     live: BTreeSet<Fingerprint>,
     pub(super) trusted: Closure,
-    /// The seconds since 1970 for which `trusted` holds and nothing is due; `None` if something has changed.
+    /// The time range, in seconds since 1970, in which `trusted` is valid and nothing is due;
+    /// `None` after any change.
     settled: Option<Range<u64>>,
 }
 
 impl TrustCore {
-    /// Creates the core of the machine with this key. No key is trusted before the first [`Input::Tick`] or
-    /// [`compute_trusted`](Self::compute_trusted).
+    /// Creates the core of the machine with this key. No key is trusted before the first
+    /// [`Input::Tick`] or [`compute_trusted`](Self::compute_trusted).
     pub fn new(own: VerifyingKey, policy: Policy, state: State) -> Self {
         let own_fingerprint = Fingerprint::from_key(&own);
         let mut core = Self {
@@ -188,7 +191,8 @@ impl TrustCore {
         core
     }
 
-    /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
+    /// Handles one input and appends the resulting effects to `effects`, in the order in which to
+    /// perform them.
     pub fn handle(&mut self, now: u64, input: Input, effects: &mut Vec<Effect>) {
         let accepted = match input {
             Input::Tick => Ok(()),
@@ -217,14 +221,14 @@ impl TrustCore {
             }
         };
         if let Err(refusal) = accepted {
-            log::debug!("refused: {refusal}");
+            log::debug!("rejected: {refusal}");
             effects.push(Effect::Refused(refusal));
         }
         self.apply_changes(now, effects);
     }
 
-    /// Computes who is trusted at `now` without any effects. Used for display, and before the first input so that keys
-    /// that were trusted before are not reported as newly trusted.
+    /// Computes who is trusted at `now` without any effects. Used for display, and before the first
+    /// input so that keys that were trusted before are not reported as newly trusted.
     pub fn compute_trusted(&mut self, now: u64) {
         self.trusted = self.closure(now, self.policy.limit());
         self.revoked = self.find_revoked();
@@ -240,13 +244,14 @@ impl TrustCore {
         self.trusted.keys()
     }
 
-    /// Returns the chain through which this key is trusted: a key approved here first, the key itself last.
+    /// Returns the chain through which this key is trusted: a key approved here first, the key
+    /// itself last.
     pub fn chain(&self, key: &Fingerprint) -> Option<Vec<Fingerprint>> {
         self.trusted.chain(key)
     }
 
-    /// Returns the key with this fingerprint, if it is this machine's own, approved here, or the issuer of a kept
-    /// statement.
+    /// Returns the key with this fingerprint, if it is this machine's own, approved here, or the
+    /// issuer of a kept statement.
     pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
         if *name == self.own_fingerprint {
             return Some(self.own);
@@ -255,15 +260,15 @@ impl TrustCore {
         approved.or_else(|| Some(self.latest_statement(name)?.content().issuer))
     }
 
-    /// Returns the latest statement of this issuer, which may be a stranger.
+    /// Returns the latest statement from this issuer, which may be untrusted.
     fn latest_statement(&self, issuer: &Fingerprint) -> Option<&SignedStatement> {
         self.statements
             .get(issuer)
             .or_else(|| self.strangers.get(issuer))
     }
 
-    /// Returns the kept statement of this issuer, which may be given to a trusted peer that requests it. Does not
-    /// return this machine's own statement.
+    /// Returns the kept statement of this issuer, which may be given to a trusted peer that
+    /// requests it. Does not return this machine's own statement.
     pub fn held(&self, issuer: &Fingerprint) -> Option<&SignedStatement> {
         self.statements.get(issuer)
     }
@@ -280,7 +285,8 @@ impl TrustCore {
         self.issued.as_ref()
     }
 
-    /// Returns the next time, in seconds since 1970, at which something may change without any other input.
+    /// Returns the next time, in seconds since 1970, at which something may change without any
+    /// other input.
     pub fn deadline(&self, now: u64) -> Option<u64> {
         if let Some(settled) = &self.settled
             && settled.contains(&now)
@@ -322,7 +328,7 @@ impl TrustCore {
             self.settled = None;
             effects.push(Effect::Store(TrustRecord::Approval(key)));
         }
-        // The bar is removed last: if the machine stops in between, the key is still barred.
+        // Remove the bar last, so that the key is still barred after a crash in between.
         if self.barred.remove(&name) {
             self.revocations.retain(|revocation| revocation.key != name);
             self.settled = None;
@@ -340,7 +346,7 @@ impl TrustCore {
         if key == self.own_fingerprint {
             return Err(Refusal::OwnKey(key));
         }
-        // The bar is added first: if the machine stops in between, the key is already barred.
+        // Add the bar first, so that the key is already barred after a crash in between.
         if self.barred.insert(key) {
             self.settled = None;
             effects.push(Effect::Store(TrustRecord::Bar(key)));
@@ -353,7 +359,8 @@ impl TrustCore {
         Ok(())
     }
 
-    /// Verifies a statement against what is known, keeps it, and passes it on to the other neighbours.
+    /// Verifies a statement against what is known, keeps it, and passes it on to the other
+    /// neighbours.
     fn statement(
         &mut self,
         now: u64,
@@ -390,20 +397,22 @@ impl TrustCore {
             }
         }
 
-        // Even if the statement changes nothing now, its expiry may.
+        // Even if the statement changes nothing now, its expiry may, so the cached result must not
+        // outlive it.
         if let Some(settled) = &mut self.settled {
             settled.end = settled.end.min(statement.content().expires);
         }
 
-        // The statements of a key that was trusted once are still kept, so that its newest one counts
-        // if the key is trusted again.
+        // Keep storing the statements of a formerly trusted key, so that its newest one applies if
+        // the key is trusted again.
         let is_trusted = self.trusted.contains(&issuer);
         if !is_trusted && !self.statements.contains_key(&issuer) {
             return self.stranger(issuer, statement, effects);
         }
 
         log::debug!("keeping statement {serial} of {issuer}");
-        // Most statements are renewals. Searching the graph for each would take too long in a large mesh.
+        // Most statements are renewals, so skip the graph search for them: it would take too long
+        // in a large mesh.
         let changes_chains = !self.changes_no_chain(now, &statement);
         self.keep(statement.clone(), effects);
         if changes_chains || self.excess_approvals() > 0 {
@@ -422,7 +431,8 @@ impl TrustCore {
         Ok(())
     }
 
-    /// Records, in memory only, that an untrusted key trusts this machine. Nothing else in the statement counts.
+    /// Records, in memory only, that an untrusted key trusts this machine. The rest of the
+    /// statement is ignored.
     fn stranger(
         &mut self,
         issuer: Fingerprint,
@@ -448,7 +458,7 @@ impl TrustCore {
         Ok(())
     }
 
-    /// Handles a statement of this machine's key that came from elsewhere.
+    /// Handles a statement that is signed with this machine's key but was received from elsewhere.
     fn own_statement(
         &mut self,
         now: u64,
@@ -460,11 +470,12 @@ impl TrustCore {
             return Ok(());
         }
         self.serial = serial;
-        // Other machines have this statement and refuse statements with a lower serial.
+        // Other machines have this statement and reject any with a lower serial, so publish one
+        // with a higher serial.
         if self
             .issued
             .as_ref()
-            .is_none_or(|issued| now >= issued.issued.saturating_add(MIN_ANSWER_INTERVAL))
+            .is_none_or(|issued| now >= issued.issued.saturating_add(MIN_REPUBLISH_INTERVAL))
         {
             self.publish(now, effects);
         }
@@ -480,7 +491,7 @@ impl TrustCore {
         if !self.trusted.contains(&from) {
             return Err(Refusal::Stranger(from));
         }
-        // Requests each issuer only once, however often it is listed.
+        // Request each issuer only once, however many times it is listed.
         for (issuer, serial) in serials.into_iter().collect::<BTreeMap<_, _>>() {
             self.fetch_newer(issuer, serial, Some(from), effects);
         }
@@ -512,10 +523,12 @@ impl TrustCore {
         }
     }
 
-    /// Applies the consequences of everything that has changed since the last call, including the passing of time.
-    /// Returns at once if nothing has changed, so that neither hints nor refused inputs cause a search of the graph.
+    /// Applies the consequences of everything that has changed since the last call, including the
+    /// passage of time. Returns immediately if nothing has changed, so that announcements and
+    /// rejected inputs never trigger a graph search.
     fn apply_changes(&mut self, now: u64, effects: &mut Vec<Effect>) {
-        // The range starts anew at `now`: what was accepted since may not be valid yet if the clock goes back.
+        // Restart the range at `now`: if the clock goes back, statements accepted since may not be
+        // valid yet.
         if let Some(settled) = self.settled.take()
             && settled.contains(&now)
         {
@@ -528,9 +541,9 @@ impl TrustCore {
         self.strangers
             .retain(|_, statement| now < statement.content().expires);
 
-        // Trust is never updated in place: it is computed from scratch, so that nothing survives the
-        // approval that it rested on. A stranger's statement counts as soon as its issuer is trusted,
-        // and may lead to further strangers, so the search is repeated until it finds none.
+        // Trust is recomputed from scratch rather than updated in place, so that nothing outlives
+        // the approval that it depended on. A stranger's statement applies as soon as its issuer is
+        // trusted, and may lead to more strangers, so repeat the search until it finds none.
         let before = std::mem::take(&mut self.trusted);
         loop {
             self.trusted = self.closure(now, self.policy.limit());
@@ -549,8 +562,8 @@ impl TrustCore {
         }
         self.revoked = self.find_revoked();
 
-        // Losses come before gains, so that the links of a stolen key close first. Explaining a loss
-        // takes a second search, which is spared if there is none.
+        // Report losses before gains, so that a stolen key's links close first. Explaining a loss
+        // takes a second search, which is skipped if there are none.
         let lost: Vec<_> = before
             .keys()
             .copied()
@@ -591,7 +604,8 @@ impl TrustCore {
         self.settled = self.deadline(now).map(|end| now..end);
     }
 
-    /// Computes the keys that valid statements reach at `now`, through chains of at most `depth` keys.
+    /// Computes the keys that valid statements reach at `now`, through chains of at most `depth`
+    /// keys.
     pub(super) fn closure(&self, now: u64, depth: u32) -> Closure {
         Closure::reach(
             self.approvals.keys().copied(),
@@ -611,7 +625,8 @@ impl TrustCore {
         Some(&statement.content().approvals)
     }
 
-    /// Returns the approvals to publish. A key is both approved and barred if its revocation was interrupted.
+    /// Returns the approvals to publish. A key is both approved and barred if its revocation was
+    /// interrupted.
     fn own_approvals(&self) -> impl Iterator<Item = Fingerprint> {
         self.approvals
             .keys()
@@ -624,15 +639,15 @@ impl TrustCore {
             return true;
         };
         let old = now >= issued.issued.saturating_add(RENEWAL);
-        // The clock was ahead when the statement was issued: others may refuse it until that time comes.
+        // The clock was ahead when the statement was issued, so others may reject it until then.
         let early = issued.issued > now.saturating_add(SKEW);
         let same_approvals = self.own_approvals().eq(issued.approvals.iter().copied());
         old || early || !same_approvals || self.revocations != issued.revocations
     }
 
     fn publish(&mut self, now: u64, effects: &mut Vec<Effect>) {
-        // At least the current time, so that the statements of a machine restored from an old backup are accepted at
-        // once.
+        // The serial is at least the current time, so that a machine restored from an old backup
+        // has its statements accepted immediately.
         let Some(serial) = self.serial.checked_add(1).map(|next| next.max(now)) else {
             effects.push(Effect::Refused(Refusal::NoSerialLeft));
             return;
@@ -647,8 +662,8 @@ impl TrustCore {
     fn keep(&mut self, statement: SignedStatement, effects: &mut Vec<Effect>) {
         let issuer = statement.issuer();
         if self.statements.len() >= MAX_TRUSTED && !self.statements.contains_key(&issuer) {
-            // At most MAX_TRUSTED keys are trusted, and the issuer is one of them. So one of the kept statements is of
-            // an untrusted key.
+            // At most MAX_TRUSTED keys are trusted, and the issuer is one of them. So one of the
+            // kept statements is of an untrusted key.
             let gone = self
                 .statements
                 .iter()
@@ -662,8 +677,9 @@ impl TrustCore {
         self.statements.insert(issuer, statement);
     }
 
-    /// Drops the statements of untrusted keys once all their statements with lower serials have expired as well. Until
-    /// then, the kept statement prevents a withdrawn approval from coming back.
+    /// Drops the statements of untrusted keys once all their statements with lower serials have
+    /// expired as well. Until then, the kept statement prevents a withdrawn approval from coming
+    /// back.
     fn forget(&mut self, now: u64, effects: &mut Vec<Effect>) {
         let trusted = &self.trusted;
         self.statements.retain(|issuer, statement| {
@@ -682,13 +698,14 @@ impl TrustCore {
     }
 }
 
-/// Returns the time, in seconds since 1970, after which no machine accepts an earlier statement of the same issuer,
-/// even if the issuer's clock was wrong within reason.
+/// Returns the time, in seconds since 1970, after which no machine accepts an earlier statement of
+/// the same issuer, even if the issuer's clock was wrong within reason.
 fn forgettable_at(statement: &SignedStatement) -> u64 {
     statement.content().expires.saturating_add(LIFETIME + SKEW)
 }
 
-// Which statements are news, and which are missing. With thousands of keys, most change nothing.
+// Detection of redundant and missing statements. With thousands of keys, most statements change
+// nothing.
 impl TrustCore {
     /// Whether exactly this statement is kept, so that it need not be verified again.
     pub fn holds(&self, bytes: &[u8]) -> bool {
@@ -696,8 +713,9 @@ impl TrustCore {
         held.is_some_and(|held| held.bytes() == bytes)
     }
 
-    /// Returns those trusted peers whose announced statement is missing, or of which nothing says that they trust this
-    /// machine. Each comes with the length of its chain.
+    /// Returns the trusted peers that are unconfirmed: their announced statement is missing, or
+    /// there is no evidence that they trust this machine. Each is paired with the length of its
+    /// chain.
     pub fn unconfirmed(&self, now: u64, peers: &[IndirectState]) -> Vec<(u32, Fingerprint)> {
         let trusting = self.trusting_keys(now);
         let unconfirmed = peers.iter().filter(|peer| {
@@ -711,8 +729,9 @@ impl TrustCore {
             .collect()
     }
 
-    /// Whether it is certain that keeping this valid statement leaves all chains and revocations as they are: it is a renewal, or the
-    /// first one of its issuer and approves only keys that are at least as near.
+    /// Whether storing this valid statement is certain to leave all chains and revocations
+    /// unchanged. That holds for a renewal, and for an issuer's first statement if it approves only
+    /// keys at the same depth or less.
     pub(super) fn changes_no_chain(&self, now: u64, statement: &SignedStatement) -> bool {
         let issuer = statement.issuer();
         let approvals = &statement.content().approvals;
@@ -734,10 +753,10 @@ impl TrustCore {
     }
 }
 
-// The size of all kept statements is bounded: the most keys, each with the most approvals, would
-// take 330 MB.
+// The total size of the stored statements is bounded. The maximum number of keys, each with the
+// maximum number of approvals, would take 330 MB.
 impl TrustCore {
-    /// Returns how many approvals must go for the kept statements to fit.
+    /// Returns how many approvals must be dropped for the stored statements to fit.
     fn excess_approvals(&self) -> usize {
         let kept: usize = self
             .statements
@@ -747,8 +766,8 @@ impl TrustCore {
         (kept + 1).saturating_sub(MAX_TRUSTED * MEAN_APPROVALS)
     }
 
-    /// Drops statements that do not count, the largest first, until this many approvals are gone. The search for
-    /// trusted keys bounds those that count.
+    /// Drops untrusted or currently invalid statements, largest first, until `approvals` approvals
+    /// are gone. The remaining statements are bounded by the search for trusted keys.
     pub(super) fn shed(&mut self, now: u64, mut approvals: usize, effects: &mut Vec<Effect>) {
         let unused = self
             .statements
@@ -768,8 +787,8 @@ impl TrustCore {
     }
 }
 
-// Another machine's revocation bars nothing here: otherwise one stolen key could shut all others
-// out. It is shown, so that nobody approves a stolen key again without knowing.
+// Another machine's revocation does not bar a key here, or one stolen key could lock out all the
+// others. It is displayed, so that nobody unknowingly approves a stolen key again.
 impl TrustCore {
     /// Returns the revocations that this machine has published last, and that still hold.
     fn published_revocations(&self) -> Vec<Revocation> {
@@ -783,7 +802,8 @@ impl TrustCore {
             .collect()
     }
 
-    /// Adds a key to the revocations that this machine publishes. The oldest one makes room for it.
+    /// Adds a key to the revocations that this machine publishes, dropping the oldest one if the
+    /// list is full.
     fn note_revocation(&mut self, key: Fingerprint, time: u64) {
         if self.revocations.iter().any(|known| known.key == key) {
             return;
@@ -808,7 +828,8 @@ impl TrustCore {
             for &Revocation { key, time } in revocations {
                 revoked.entry(key).or_insert(Revoked { by, time });
             }
-            // Each of these keys is listed as a peer, and a trusted key can make them up.
+            // Bound the result: each of these keys is listed as a peer, and a trusted key can
+            // fabricate them.
             if revoked.len() >= MAX_TRUSTED {
                 break;
             }

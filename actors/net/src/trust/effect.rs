@@ -1,4 +1,4 @@
-//! The decisions of the trust core: records for the disk, orders for links, and refusals.
+//! The outputs of the trust core: records to store, instructions for links, and rejections.
 
 use actix::Message;
 use ed25519_dalek::VerifyingKey;
@@ -8,7 +8,7 @@ use flotilla_messages::statement::{MAX_APPROVALS, SignedStatement, Statement, St
 use serde_bytes::ByteBuf;
 
 use super::core::TrustCore;
-use super::standing::DistrustReason;
+use super::status::DistrustReason;
 
 /// One change of the state on disk. Replaying all of them restores the state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,8 @@ pub enum TrustRecord {
 /// A decision of the core. Effects must be performed in the order in which they are given.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Sign this statement, store it, then send it over all live links. If it cannot be stored, it must not be sent.
+    /// Sign this statement, store it, then send it over all live links. If it cannot be stored, it
+    /// must not be sent.
     Publish(Statement),
     /// Change the state on disk.
     Store(TrustRecord),
@@ -77,9 +78,10 @@ pub enum Effect {
     Refused(Refusal),
 }
 
-/// Why a command or a peer's message was not accepted. The input has no effect, with these exceptions:
-/// [`Stranger`](Self::Stranger) may drop an earlier statement of the issuer, [`OwnKeyElsewhere`](Self::OwnKeyElsewhere)
-/// raises this machine's serial, and [`NoSerialLeft`](Self::NoSerialLeft) prevents only the publication of a change.
+/// Why a command or a peer's message was not accepted. The input has no effect, with these
+/// exceptions: [`Stranger`](Self::Stranger) may drop an earlier statement of the issuer,
+/// [`OwnKeyElsewhere`](Self::OwnKeyElsewhere) raises this machine's serial, and
+/// [`NoSerialLeft`](Self::NoSerialLeft) prevents only the publication of a change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// This machine's own key can be neither approved nor barred.
@@ -102,17 +104,18 @@ pub enum Refusal {
     /// The statement has expired or is not valid yet.
     #[error(transparent)]
     Time(StatementError),
-    /// A newer statement of the same issuer is known already.
-    #[error("the statement of {issuer} has serial {serial}; {held} is known already")]
+    /// A newer statement from the same issuer is already known.
+    #[error("the statement of {issuer} has serial {serial}, but {held} is already known")]
     Older {
         /// The key that issues the statement.
         issuer: Fingerprint,
-        /// The serial of the refused statement.
+        /// The serial of the rejected statement.
         serial: u64,
         /// The serial of the known statement.
         held: u64,
     },
-    /// The issuer signed two statements with one serial: its key is in use on two machines, or it is dishonest.
+    /// The issuer signed two statements with one serial: its key is in use on two machines, or it
+    /// is dishonest.
     #[error(
         "{issuer} has signed two statements with serial {serial}: is its key used on two machines?"
     )]
@@ -122,7 +125,8 @@ pub enum Refusal {
         /// The serial of both statements.
         serial: u64,
     },
-    /// Another machine signs with this machine's key, or this machine's data come from an old backup.
+    /// Another machine signs with this machine's key, or this machine's data come from an old
+    /// backup.
     #[error(
         "received statement {serial} with this machine's key, but not from this machine: is the key also used elsewhere?"
     )]
@@ -139,7 +143,8 @@ pub enum Refusal {
 #[derive(Clone, Debug, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub enum TrustOrder {
-    /// This is this machine's statement from now on: send it to all peers, and first on every new link.
+    /// This is this machine's statement from now on: send it to all peers, and first on every new
+    /// link.
     Own(ByteBuf),
     /// Send this statement to these peers.
     Tell {
@@ -172,7 +177,7 @@ pub enum TrustOrder {
 }
 
 impl TrustOrder {
-    /// Returns the order for an effect of this core, if links alone carry it out.
+    /// Converts an effect to an instruction for links, if links alone can carry it out.
     pub fn from_effect(effect: &Effect, core: &TrustCore) -> Option<Self> {
         Some(match effect {
             Effect::Close { key, reason } => Self::Close {

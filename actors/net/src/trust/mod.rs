@@ -1,19 +1,22 @@
-//! Which keys this machine trusts, through which chains, and what changes when an approval or a statement changes.
+//! The web of trust: decides which keys this machine trusts, and reacts to changes in approvals and
+//! statements.
 //!
-//! Each key publishes one signed statement with its direct approvals ([`flotilla_messages::statement`]). A key is
-//! trusted if it can be reached in the graph of these statements from an approval of this machine, up to a depth. Trust
-//! is computed from the statements that are valid now and never accumulated, so a withdrawal takes back all trust that
+//! Each key publishes one signed statement with its direct approvals
+//! ([`flotilla_messages::statement`]). A key is trusted if it can be reached in the graph of these
+//! statements from an approval of this machine, up to a depth. Trust is computed from the
+//! statements that are valid now and never accumulated, so a withdrawal takes back all trust that
 //! depended on it. A key that was revoked here is barred, no matter how it is reached.
 //!
-//! [`TrustCore`] decides, without clock, file or socket. A [`Ledger`] is the core together with its
-//! state on disk, in an [`identity::Home`]; commands use it directly while no daemon runs. In a
-//! daemon, the actor [`TrustStore`] owns the ledger, keeps the [`TrustedKeys`] that links check up to
-//! date, and tells the Status port what to send ([`TrustOrder`]).
+//! [`TrustCore`] holds the logic, without clock, files or sockets. A [`PersistentTrust`] combines
+//! the core with its state on disk, in an [`identity::Home`]. Commands use it directly while no
+//! daemon is running. In a daemon, it is owned by the [`TrustStore`] actor, which updates the
+//! [`TrustedKeys`] that links check, and instructs the Status port what to send ([`TrustOrder`]).
 //!
-//! Threads: a daemon's [`TrustStore`] has an arbiter of its own, since it waits for the disk.
+//! Threads: a daemon's [`TrustStore`] runs on a dedicated arbiter, since it blocks on disk I/O.
 //!
-//! Invariants: a decision is written to disk before anybody learns of it (if writing fails, the decision holds for the
-//! life of the process, and writing is retried). A statement counts only with a valid signature.
+//! Invariants: a decision is written to disk before it is announced. (If writing fails, the
+//! decision still applies for the life of the process, and the write is retried.) A statement is
+//! accepted only with a valid signature.
 
 use std::collections::BTreeSet;
 use std::ops::{Deref, DerefMut};
@@ -25,10 +28,10 @@ mod closure;
 mod core;
 mod effect;
 pub mod identity;
-mod ledger;
+mod persistent;
 #[cfg(test)]
 mod simulation;
-mod standing;
+mod status;
 mod store;
 
 pub use core::IndirectState;
@@ -37,18 +40,18 @@ pub use core::{Input, MAX_STRANGERS, MAX_TRUSTED, RENEWAL, State, TrustCore};
 pub use effect::Refusal;
 pub use effect::TrustOrder;
 pub use effect::{Effect, TrustRecord};
-pub use ledger::{Handled, Ledger};
-pub use standing::Standing;
-pub use standing::{DistrustReason, Revoked};
+pub use persistent::{Handled, PersistentTrust};
+pub use status::TrustStatus;
+pub use status::{DistrustReason, Revoked};
 pub use store::{
-    Command, CommandError, CommandOutcome, Decision, GetStandings, GetStatements, GetUnconfirmed,
-    Standings, StopTrustStore, TrustInput, TrustStore, consequences,
+    Command, CommandError, CommandOutcome, Decision, GetStatements, GetTrustSnapshot,
+    GetUnconfirmed, StopTrustStore, TrustInput, TrustSnapshot, TrustStore, consequences,
 };
 
 /// A set of keys that may change while links are up. Clones share the same set.
 ///
-/// Links check it in the handshake and again at each packet. Removing a key does not close its links at once, but at
-/// their next packet: a heartbeat at the latest.
+/// Links check the set in the handshake and again on each packet. Removing a key does not close its
+/// links immediately, but on their next packet, which is a heartbeat at the latest.
 #[derive(Clone, Debug, Default)]
 pub struct TrustedKeys(Arc<RwLock<BTreeSet<Fingerprint>>>);
 

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 
 use super::core::{Input, MAX_STRANGERS, Policy, RENEWAL, State, TrustCore};
 use super::effect::{Effect, Refusal, TrustRecord};
-use super::standing::DistrustReason;
+use super::status::DistrustReason;
 
 pub(super) const NOW: u64 = 1_700_000_000;
 const HOUR: u64 = 60 * 60;
@@ -302,7 +302,8 @@ fn trust_ends_with_the_statement_it_rests_on() {
     let mut host = Host::with_chain();
     host.hear(NOW, Input::LinkUp(name(3)));
     host.statement(NOW + HOUR, says(1, 2, NOW + HOUR, &[2]));
-    // Apart from the renewal of the host's own statement, the next deadline is the expiry of key 2's statement.
+    // Apart from the renewal of the host's own statement, the next deadline is the expiry of key
+    // 2's statement.
     assert_eq!(host.core.deadline(NOW + LIFETIME - 1), Some(NOW + LIFETIME));
     let effects = host.hear(NOW + LIFETIME, Input::Tick);
     assert_eq!(host.trusted(), [1, 2]);
@@ -330,8 +331,8 @@ fn a_statement_from_too_far_in_the_future_is_refused() {
     assert_eq!(host.trusted(), [1, 2, 3, 4]);
 }
 
-/// Regression: the hosts of the original implementation asked one another for keys endlessly, so that a key could vouch
-/// for itself through others.
+/// Regression: the hosts of the original implementation asked one another for keys endlessly, so
+/// that a key could vouch for itself through others.
 #[test]
 fn cyclic_approvals_are_handled() {
     let mut host = Host::new(Policy::default());
@@ -355,9 +356,9 @@ fn cyclic_approvals_are_handled() {
     );
     let own = host
         .core
-        .standings(NOW)
+        .trust_statuses(NOW)
         .into_iter()
-        .find(|standing| standing.key == name(0));
+        .find(|trust_status| trust_status.key == name(0));
     assert_eq!(own, None, "the own key is no peer, whoever approves it");
     host.statement(NOW, says(5, 1, NOW, &[0, 5]));
     assert_eq!(
@@ -404,12 +405,12 @@ fn depth_and_switching_chains_off_are_obeyed_at_once() {
     let mut host = Host::with_chain();
     let mut with = |transitive, depth| {
         host.hear(NOW, Input::Policy(Policy { transitive, depth }));
-        let standing = host
+        let trust_status = host
             .core
-            .standings(NOW)
+            .trust_statuses(NOW)
             .into_iter()
-            .find(|standing| standing.key == name(3));
-        (host.trusted(), standing.unwrap().trust.err())
+            .find(|trust_status| trust_status.key == name(3));
+        (host.trusted(), trust_status.unwrap().trust.err())
     };
     assert_eq!(
         with(true, 2),
@@ -418,7 +419,10 @@ fn depth_and_switching_chains_off_are_obeyed_at_once() {
             Some(DistrustReason::TooDeep { keys: 3, limit: 2 })
         )
     );
-    assert_eq!(with(false, 9), (vec![1], Some(DistrustReason::ChainsOff)));
+    assert_eq!(
+        with(false, 9),
+        (vec![1], Some(DistrustReason::TransitiveOff))
+    );
     assert_eq!(with(true, 3), (vec![1, 2, 3], None));
 }
 
@@ -436,11 +440,11 @@ fn strangers_can_only_say_that_they_trust_this_machine() {
         "and nothing is stored"
     );
     assert_eq!(host.trusted(), [1, 2, 3]);
-    let standings = host.core.standings(NOW);
+    let trust_statuses = host.core.trust_statuses(NOW);
     let of = |n| {
-        standings
+        trust_statuses
             .iter()
-            .find(|standing| standing.key == name(n))
+            .find(|trust_status| trust_status.key == name(n))
             .unwrap()
     };
     assert_eq!(of(5).trust, Err(DistrustReason::NotApproved));
@@ -464,11 +468,11 @@ fn the_number_of_strangers_is_limited() {
 fn who_trusts_us_is_shown_with_the_chain() {
     let mut host = Host::with_chain();
     host.statement(NOW, says(2, 2, NOW, &[0, 3]));
-    let standings = host.core.standings(NOW);
+    let trust_statuses = host.core.trust_statuses(NOW);
     let of = |n| {
-        standings
+        trust_statuses
             .iter()
-            .find(|standing| standing.key == name(n))
+            .find(|trust_status| trust_status.key == name(n))
             .unwrap()
             .trusts_me
             .clone()
@@ -716,9 +720,9 @@ proptest! {
             prop_assert!(issued.approvals.iter().eq(host.approvals.keys().filter(|key| !host.barred.contains(key))));
             prop_assert!(now < issued.issued + RENEWAL);
             prop_assert_eq!(host.statements[&name(0)].content(), issued);
-            for standing in host.core.standings(now) {
-                prop_assert_eq!(standing.trust.is_ok(), wanted.contains(&standing.key));
-                let Ok(chain) = standing.trust else { continue };
+            for trust_status in host.core.trust_statuses(now) {
+                prop_assert_eq!(trust_status.trust.is_ok(), wanted.contains(&trust_status.key));
+                let Ok(chain) = trust_status.trust else { continue };
                 prop_assert!(host.approvals.contains_key(&chain[0]));
                 for pair in chain.windows(2) {
                     prop_assert!(host.statements[&pair[0]].approves(&pair[1]));

@@ -1,4 +1,5 @@
-//! The actor around the trust ledger. It has an arbiter of its own, so that neither disks nor signatures delay links.
+//! The actor that owns the trust state. It runs on a dedicated arbiter, so that disk I/O and
+//! signature checks do not delay links.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -11,40 +12,41 @@ use flotilla_messages::port::local::Consequence;
 use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
 use flotilla_os::unix_seconds;
-use flotilla_runtime::rate_limit::{RateLimit, StrangerLog};
+use flotilla_runtime::rate_limit::{LogRateLimit, RateLimit};
 use flotilla_runtime::{Timed, Timer, Watched, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
 use super::core::{IndirectState, Input, MAX_TRUSTED};
 use super::effect::{Effect, Refusal, TrustOrder};
 use super::identity::HomeError;
-use super::ledger::{Handled, Ledger};
-use super::standing::{DistrustReason, Standing};
+use super::persistent::{Handled, PersistentTrust};
+use super::status::{DistrustReason, TrustStatus};
 use crate::trust::TrustedKeys;
 
-/// Maximum time between two checks of the clock, which may have been set.
+/// Maximum time between two checks of the system clock, which may have been adjusted.
 const CLOCK_CHECK: Duration = Duration::from_secs(600);
-/// Number of statements of one issuer that are taken in a row; from then on, one each second. An issuer that approves
-/// many keys one by one makes a statement for each.
+/// The burst of statements accepted from one issuer, after which the limit is one per second. An
+/// issuer that approves many keys one by one publishes a statement for each.
 const STATEMENT_BURST: u32 = 64;
-/// Delay before the statement of an issuer is requested after one was skipped.
+/// The delay before requesting an issuer's latest statement, after the rate limit caused one of its
+/// statements to be skipped.
 const REQUEST_DELAY: Duration = Duration::from_secs(2);
 /// Delay before records that could not be written to disk are retried.
 const SAVE_RETRY: Duration = Duration::from_secs(10);
 
 /// The actor that owns a daemon's trust: handles inputs and commands, and reports the decisions.
 pub struct TrustStore {
-    ledger: Ledger,
+    trust: PersistentTrust,
     /// The set of keys that links check.
     trusted: TrustedKeys,
     orders: Recipient<TrustOrder>,
     decisions: Vec<Recipient<Decision>>,
-    /// Log lines that other machines cause, by the key that causes them.
-    log: StrangerLog<Option<Fingerprint>>,
-    /// The rate of each issuer's statements, limited because each one is written to disk.
-    pace: BTreeMap<Fingerprint, RateLimit>,
+    /// Rate-limits the log lines that other machines cause, per key.
+    log: LogRateLimit<Option<Fingerprint>>,
+    /// The rate limit for each issuer's statements, needed because each one is written to disk.
+    rate_limits: BTreeMap<Fingerprint, RateLimit>,
     /// Issuers whose statements will be requested again.
-    asking: BTreeSet<Fingerprint>,
+    pending_requests: BTreeSet<Fingerprint>,
     timer: Timer,
     /// Why a record is not on disk.
     unsaved_reason: Option<String>,
@@ -86,7 +88,7 @@ pub struct CommandOutcome {
     pub follows: Vec<Consequence>,
 }
 
-/// Why a command was not done, or not completely.
+/// Why a command failed, wholly or in part.
 #[derive(Debug, thiserror::Error)]
 pub enum CommandError {
     /// The given bytes are not a valid key.
@@ -95,21 +97,21 @@ pub enum CommandError {
     /// No key with this fingerprint is known.
     #[error("no machine with that fingerprint was found; `peerd status` lists the known ones")]
     Unknown(Fingerprint),
-    /// The core refused the command.
+    /// The core rejected the command.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The command is done, but the change is not on disk.
+    /// The command took effect in memory, but the change is not on disk.
     #[error("the change is lost if peerd stops now, because it is not on disk yet ({0}); retrying")]
     Unsaved(String),
 }
 
-/// What links receive that concerns trust. Answered once the consequences are on disk.
+/// Trust-related input from links. Answered once the resulting changes are on disk.
 #[derive(Clone, Debug, PartialEq, Message)]
 #[rtype(result = "()")]
 pub enum TrustInput {
-    /// A statement was received from this key; nothing in it has been checked.
+    /// A statement was received. It has not been verified yet.
     Statement {
-        /// The key of the link it came over.
+        /// The key of the link that it arrived on.
         from: Fingerprint,
         /// The bytes as received.
         bytes: ByteBuf,
@@ -121,7 +123,7 @@ pub enum TrustInput {
         /// The issuers, each with the serial of its statement.
         serials: Vec<Serial>,
     },
-    /// Someone claims that this key's current statement has this serial.
+    /// An unverified claim that this key's current statement has this serial.
     Announced {
         /// The key that issues the statement.
         issuer: Fingerprint,
@@ -139,21 +141,21 @@ pub enum TrustInput {
 #[rtype(result = "Vec<ByteBuf>")]
 pub struct GetStatements(pub Vec<Fingerprint>);
 
-/// Requests what [`TrustCore::unconfirmed`](super::TrustCore::unconfirmed) says about these peers.
+/// Requests [`TrustCore::unconfirmed`](super::TrustCore::unconfirmed) for these peers.
 #[derive(Message)]
 #[rtype(result = "Vec<(u32, Fingerprint)>")]
 pub struct GetUnconfirmed(pub Vec<IndirectState>);
 
-/// Requests the state of trust of every known key.
+/// Requests the trust status of every known key.
 #[derive(Message)]
-#[rtype(result = "Standings")]
-pub struct GetStandings;
+#[rtype(result = "TrustSnapshot")]
+pub struct GetTrustSnapshot;
 
-/// The state of trust of every known key.
+/// A snapshot of the trust state, for display.
 #[derive(Clone, Debug, Default)]
-pub struct Standings {
-    /// The standing of each key, in order of fingerprint.
-    pub keys: Vec<Standing>,
+pub struct TrustSnapshot {
+    /// The status of each known key, in order of fingerprint.
+    pub keys: Vec<TrustStatus>,
     /// The number of trusted keys.
     pub trusted: usize,
     /// The serial of this machine's statement, and when it expires in seconds since 1970.
@@ -168,34 +170,35 @@ pub struct Standings {
 pub struct StopTrustStore;
 
 impl TrustStore {
-    /// Creates the actor for this ledger. `trusted` must hold the keys that the ledger trusts. `orders` and `decisions` receive their first
-    /// messages when the actor starts.
+    /// Creates the actor. `trusted` must initially hold the keys that `trust` trusts. `orders` and
+    /// `decisions` receive their first messages when the actor starts.
     pub fn new(
-        ledger: Ledger,
+        trust: PersistentTrust,
         trusted: TrustedKeys,
         orders: Recipient<TrustOrder>,
         decisions: Vec<Recipient<Decision>>,
         watched: Watched,
     ) -> Self {
         Self {
-            ledger,
+            trust,
             trusted,
             orders,
             decisions,
-            log: StrangerLog::default(),
-            pace: BTreeMap::new(),
-            asking: BTreeSet::new(),
+            log: LogRateLimit::default(),
+            rate_limits: BTreeMap::new(),
+            pending_requests: BTreeSet::new(),
             timer: Timer::default(),
             unsaved_reason: None,
             _watched: watched,
         }
     }
 
-    /// Handles an input and sends out what follows from it. Also returns the refusal, if the input was refused.
+    /// Handles an input and dispatches its effects. Also returns the reason if the input was
+    /// rejected.
     fn input(&mut self, input: Input, context: &mut Context<Self>) -> (Handled, Option<Refusal>) {
-        let mut handled = self.ledger.handle(unix_seconds(), input);
+        let mut handled = self.trust.handle(unix_seconds(), input);
         if let Some(statement) = handled.published.take() {
-            self.tell_own(&statement);
+            self.announce_own_statement(&statement);
         }
         let mut refusal = None;
         for effect in &handled.effects {
@@ -206,7 +209,7 @@ impl TrustStore {
         }
         if let Some(error) = &handled.unsaved {
             self.set_unsaved_reason(error);
-        } else if !self.ledger.has_unsaved() {
+        } else if !self.trust.has_unsaved() {
             // A later record of the same file has replaced the one that could not be written.
             self.unsaved_reason = None;
         }
@@ -214,7 +217,8 @@ impl TrustStore {
         (handled, refusal)
     }
 
-    /// Handles an input that no user waits for, and logs a refusal as caused by this peer.
+    /// Handles an input that no user is waiting for. A rejection is logged and attributed to
+    /// `from`.
     fn input_from(&mut self, from: Option<Fingerprint>, input: Input, context: &mut Context<Self>) {
         let (_, refusal) = self.input(input, context);
         if let Some(refusal) = refusal {
@@ -222,14 +226,14 @@ impl TrustStore {
         }
     }
 
-    /// Verifies a statement that came over the link of this key, and handles it.
+    /// Verifies and handles a statement that arrived on the link to `from`.
     fn statement(&mut self, from: Fingerprint, bytes: &[u8], context: &mut Context<Self>) {
-        // Each neighbour sends a copy. Copies must not use up the pace of their issuer.
-        if self.ledger.core().holds(bytes) {
+        // Every neighbour sends a copy, and copies must not use up the issuer's rate limit.
+        if self.trust.core().holds(bytes) {
             return;
         }
         match SignedStatement::open(bytes) {
-            Ok(statement) if self.in_pace(statement.issuer()) => {
+            Ok(statement) if self.within_rate_limit(statement.issuer()) => {
                 let from = Some(from);
                 self.input_from(from, Input::Statement { from, statement }, context);
             }
@@ -238,8 +242,8 @@ impl TrustStore {
         }
     }
 
-    /// Carries out an effect with `do_send`, which has no limit: the recipients belong to this daemon, and links wait
-    /// for the answer to every input that a peer causes.
+    /// Performs an effect with the unbounded `do_send`. That is safe because the recipients belong
+    /// to this daemon, and links wait for the answer to every input that a peer causes.
     fn perform(&mut self, effect: &Effect) {
         match effect {
             Effect::Trust { key, chain } => {
@@ -261,22 +265,22 @@ impl TrustStore {
                 self.decide(Decision::Distrusted(*key));
             }
             Effect::TrustedBy(key) => {
-                if let Some(left_out) = self.log.pass(Instant::now(), Some(*key)) {
+                if let Some(suppressed) = self.log.pass(Instant::now(), Some(*key)) {
                     log::info!(
                         target: "trust",
-                        "{key} trusts this machine, but is not trusted here; run `peerd approve {key}`{left_out}"
+                        "{key} trusts this machine, but is not trusted here; run `peerd approve {key}`{suppressed}"
                     );
                 }
             }
             other => {
-                if let Some(order) = TrustOrder::from_effect(other, self.ledger.core()) {
+                if let Some(order) = TrustOrder::from_effect(other, self.trust.core()) {
                     self.orders.do_send(order);
                 }
             }
         }
     }
 
-    fn tell_own(&self, statement: &SignedStatement) {
+    fn announce_own_statement(&self, statement: &SignedStatement) {
         let serial = statement.content().serial;
         let approvals = statement.content().approvals.len();
         log::info!(target: "trust", "published statement {serial}, approved keys: {approvals}");
@@ -300,32 +304,32 @@ impl TrustStore {
     }
 
     fn refused(&mut self, from: Option<Fingerprint>, why: &dyn std::fmt::Display) {
-        let Some(left_out) = self.log.pass(Instant::now(), from) else {
+        let Some(suppressed) = self.log.pass(Instant::now(), from) else {
             return;
         };
         match from {
             Some(from) => {
-                log::warn!(target: "trust", "rejected a message from {from}: {why}{left_out}");
+                log::warn!(target: "trust", "rejected a message from {from}: {why}{suppressed}");
             }
-            None => log::warn!(target: "trust", "rejected: {why}{left_out}"),
+            None => log::warn!(target: "trust", "rejected: {why}{suppressed}"),
         }
     }
 
     /// Whether one more statement of this issuer is within its rate limit.
-    fn in_pace(&mut self, issuer: Fingerprint) -> bool {
-        if self.pace.len() >= MAX_TRUSTED && !self.pace.contains_key(&issuer) {
-            self.pace.clear();
+    fn within_rate_limit(&mut self, issuer: Fingerprint) -> bool {
+        if self.rate_limits.len() >= MAX_TRUSTED && !self.rate_limits.contains_key(&issuer) {
+            self.rate_limits.clear();
         }
-        let pace = self
-            .pace
+        let limit = self
+            .rate_limits
             .entry(issuer)
-            .or_insert_with(|| RateLimit::in_a_row(STATEMENT_BURST));
-        pace.pass(Instant::now()).is_some()
+            .or_insert_with(|| RateLimit::with_burst(STATEMENT_BURST));
+        limit.pass(Instant::now()).is_some()
     }
 
     /// Skips a statement, and requests the issuer's current statement a little later.
     fn ask_later(&mut self, from: Fingerprint, issuer: Fingerprint, context: &mut Context<Self>) {
-        if !self.asking.insert(issuer) {
+        if !self.pending_requests.insert(issuer) {
             return;
         }
         let why = format!(
@@ -333,7 +337,7 @@ impl TrustStore {
         );
         self.refused(Some(from), &why);
         run_later(context, REQUEST_DELAY, move |this, _| {
-            this.asking.remove(&issuer);
+            this.pending_requests.remove(&issuer);
             this.orders.do_send(TrustOrder::Ask {
                 issuer,
                 from: Some(from),
@@ -349,9 +353,9 @@ impl Timed for TrustStore {
 
     fn due(&self) -> Option<Instant> {
         let now = unix_seconds();
-        let due = self.ledger.core().deadline(now);
+        let due = self.trust.core().deadline(now);
 
-        let max_wait = if self.ledger.has_unsaved() {
+        let max_wait = if self.trust.has_unsaved() {
             SAVE_RETRY
         } else {
             CLOCK_CHECK
@@ -361,12 +365,12 @@ impl Timed for TrustStore {
     }
 
     fn on_time(&mut self, context: &mut Context<Self>) {
-        if self.ledger.has_unsaved() {
-            match self.ledger.save() {
+        if self.trust.has_unsaved() {
+            match self.trust.save() {
                 Ok(published) => {
                     log::info!(target: "trust", "saved the pending changes");
                     if let Some(statement) = published {
-                        self.tell_own(&statement);
+                        self.announce_own_statement(&statement);
                     }
                 }
                 Err(error) => self.set_unsaved_reason(&error),
@@ -380,9 +384,9 @@ impl Actor for TrustStore {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        // Sends the statement on disk first, because the tick may replace it with a new one.
-        if let Some(statement) = self.ledger.published().cloned() {
-            self.tell_own(&statement);
+        // Send the stored statement first, because the tick may replace it with a new one.
+        if let Some(statement) = self.trust.published().cloned() {
+            self.announce_own_statement(&statement);
         }
         self.on_time(context);
     }
@@ -395,7 +399,7 @@ impl Handler<Command> for TrustStore {
         let (key, input) = match command {
             Command::Approve(bytes) => approving(key_from_bytes(&bytes)?),
             Command::ApproveKnown(name) => {
-                approving(self.ledger.key(&name).ok_or(CommandError::Unknown(name))?)
+                approving(self.trust.key(&name).ok_or(CommandError::Unknown(name))?)
             }
             Command::Revoke(name) => (name, Input::Revoke(name)),
         };
@@ -422,15 +426,15 @@ impl Handler<Command> for TrustStore {
     }
 }
 
-/// Returns what these effects mean for keys other than `but`.
-pub fn consequences(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
+/// Returns what these effects mean for keys other than `except`.
+pub fn consequences(effects: &[Effect], except: &Fingerprint) -> Vec<Consequence> {
     let consequence = |effect: &Effect| match effect {
-        Effect::Trust { key, .. } if key != but => Some(Consequence {
+        Effect::Trust { key, .. } if key != except => Some(Consequence {
             key: *key,
             lost: None,
             suspect: false,
         }),
-        Effect::Distrust { key, reason } if key != but => {
+        Effect::Distrust { key, reason } if key != except => {
             let suspect = matches!(reason, DistrustReason::RevokedBy(_));
             Some(Consequence {
                 key: *key,
@@ -480,7 +484,7 @@ impl Handler<GetStatements> for TrustStore {
         let held = issuers
             .iter()
             .take(MAX_ISSUERS)
-            .filter_map(|issuer| self.ledger.statement(issuer));
+            .filter_map(|issuer| self.trust.statement(issuer));
         MessageResult(
             held.map(|statement| ByteBuf::from(statement.bytes()))
                 .collect(),
@@ -496,20 +500,20 @@ impl Handler<GetUnconfirmed> for TrustStore {
         GetUnconfirmed(peers): GetUnconfirmed,
         _: &mut Self::Context,
     ) -> Self::Result {
-        self.ledger.core().unconfirmed(unix_seconds(), &peers)
+        self.trust.core().unconfirmed(unix_seconds(), &peers)
     }
 }
 
-impl Handler<GetStandings> for TrustStore {
-    type Result = MessageResult<GetStandings>;
+impl Handler<GetTrustSnapshot> for TrustStore {
+    type Result = MessageResult<GetTrustSnapshot>;
 
-    fn handle(&mut self, _: GetStandings, _: &mut Self::Context) -> Self::Result {
-        let core = self.ledger.core();
-        MessageResult(Standings {
-            keys: core.standings(unix_seconds()),
+    fn handle(&mut self, _: GetTrustSnapshot, _: &mut Self::Context) -> Self::Result {
+        let core = self.trust.core();
+        MessageResult(TrustSnapshot {
+            keys: core.trust_statuses(unix_seconds()),
             trusted: core.trusted().count(),
             statement: self
-                .ledger
+                .trust
                 .published()
                 .map(|own| (own.content().serial, own.content().expires)),
             unsaved_reason: self.unsaved_reason.clone(),

@@ -1,4 +1,5 @@
-//! A server for tests, with the features and faults that BuildGrid does not have. It really runs the wrapper.
+//! A server for tests, with the features and faults that BuildGrid does not have. It really runs
+//! the wrapper.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -124,7 +125,8 @@ impl Double {
         Ok(T::decode(&*self.get(digest)?).unwrap())
     }
 
-    /// Returns the hash in the name of a blob for ByteStream, which must be the one that the API prescribes.
+    /// Returns the hash in the name of a blob for ByteStream, which must be the one that the API
+    /// prescribes.
     fn hash_in<'a>(&self, name: &'a str) -> &'a str {
         let kind = if self.zstd {
             "/compressed-blobs/zstd/"
@@ -159,7 +161,8 @@ impl Double {
         );
         fs::create_dir_all(dir).unwrap();
         for file in files {
-            // By another process: a child that another test starts meanwhile would keep the file busy.
+            // By another process: a child that another test starts meanwhile would keep the file
+            // busy.
             fs::write(dir.join(".new"), self.get(file.digest.as_ref())?).unwrap();
             let mode = if file.is_executable { "-m555" } else { "-m444" };
             assert!(

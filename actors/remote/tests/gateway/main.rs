@@ -1,4 +1,4 @@
-//! Tests of the gateway, with the real wrapper and a double of a server.
+//! Tests of the gateway, with the real wrapper and a fake server.
 
 #![allow(
     clippy::unwrap_used,
@@ -21,7 +21,7 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Val
 use flotilla_cluster::proxy::{Gateway, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::{Engine, Native, WorkPacket};
 use flotilla_messages::port::work::{
-    JudgedRun, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+    JudgedRun, LeaseUpdate, RemoteEnding, RemoteLease, WorkMessage,
 };
 use flotilla_messages::{
     Arg, Exit, Outcome, Part, ProcessSetup, Program, Recipe, SetupCommand, Streams, TestCase,
@@ -119,7 +119,7 @@ impl Site {
                 GatewayEvent::Failed { reason, .. } | GatewayEvent::Outdated(reason) => {
                     return Err(reason);
                 }
-                GatewayEvent::Said(WorkMessage::Ready { .. }) => {
+                GatewayEvent::Received(WorkMessage::Ready { .. }) => {
                     let lease = RemoteLease {
                         lease: 1,
                         case: case.clone(),
@@ -127,8 +127,8 @@ impl Site {
                     };
                     to_gateway.send(WorkMessage::Assign(vec![lease])).unwrap();
                 }
-                GatewayEvent::Said(WorkMessage::News(mut news)) => {
-                    if let Some(RemoteNews::Finished { ending, .. }) = news.pop() {
+                GatewayEvent::Received(WorkMessage::News(mut news)) => {
+                    if let Some(LeaseUpdate::Finished { ending, .. }) = news.pop() {
                         return Ok(ending);
                     }
                 }
@@ -148,7 +148,7 @@ impl Site {
         self.judged(case).await.output.stdout.text().into_owned()
     }
 
-    async fn unable(&mut self, case: TestCase) -> String {
+    async fn executor_error(&mut self, case: TestCase) -> String {
         match self.run(case).await {
             Ok(RemoteEnding::ExecutorError { reason }) => reason,
             other => panic!("{other:?}"),
@@ -180,7 +180,7 @@ async fn a_runner_that_does_not_start_there_is_explained_and_can_be_replaced() {
     fs::write(dir.join("runner"), loader).unwrap();
     assert_eq!(
         site.run(script("")).await.unwrap_err(),
-        "the server cannot run an action: the wrapper ended with exit code 1 and no report: ./runner: version GLIBC_9 \
+        "the server cannot run an action: the wrapper exited with code 1 and no report: ./runner: version GLIBC_9 \
          not found; this build of runner does not run on the workers, whose C library may be older or missing: pass one \
          that does, such as a static one, with launch.worker-binaries in runner.toml"
     );
@@ -211,7 +211,7 @@ async fn a_test_does_not_outlive_a_wrapper_that_is_killed() {
     ));
     // The pipe ends with the last process of the test.
     let ended = tokio::task::spawn_blocking(move || fs::read(fifo));
-    site.unable(test).await;
+    site.executor_error(test).await;
     ended.await.unwrap().unwrap();
 }
 
@@ -344,9 +344,9 @@ async fn made_files_setup_commands_and_terminals_work() {
         "ready\n"
     );
     assert!(
-        site.unable(with_setup("echo no; false"))
+        site.executor_error(with_setup("echo no; false"))
             .await
-            .ends_with("failed: it ended with exit code 1\nno")
+            .ends_with("failed: it exited with code 1\nno")
     );
 
     let with = |streams, text| TestCase {
@@ -396,20 +396,24 @@ async fn faults_of_the_server_are_mended_or_are_no_verdict() {
     ] {
         site.double.state().faults.push(Fault::Status(code));
         assert_eq!(
-            site.unable(script("exit 1")).await,
-            format!("it says {code:?}: no disk")
+            site.executor_error(script("exit 1")).await,
+            format!("it returned {code:?}: no disk")
         );
     }
     assert!(
-        site.unable(script("kill -9 $PPID"))
+        site.executor_error(script("kill -9 $PPID"))
             .await
-            .starts_with("the wrapper ended with exit code 1 and no report")
+            .starts_with("the wrapper exited with code 1 and no report")
     );
     let missing = TestCase {
         program: Program::Shell(Arg::Path("t/none".into())),
         ..script("")
     };
-    assert!(site.unable(missing).await.contains("t/none: No such file"));
+    assert!(
+        site.executor_error(missing)
+            .await
+            .contains("t/none: No such file")
+    );
 }
 
 #[tokio::test]
@@ -420,7 +424,7 @@ async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
         site.run(script(""))
             .await
             .unwrap_err()
-            .contains("does not work there (remote.platform): sh ended with exit code 127")
+            .contains("does not work there (remote.platform): sh exited with code 127")
     );
     site.double
         .state()
@@ -428,7 +432,7 @@ async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
         .push(Fault::Status(Code::Internal));
     assert_eq!(
         site.run(script("")).await.unwrap_err(),
-        "the server cannot run an action: it says Internal: no disk"
+        "the server cannot run an action: it returned Internal: no disk"
     );
     fs::write(site.root.path().join("t/sh"), "#!/no/such/loader\n").unwrap();
     let reason = site.run(script("")).await.unwrap_err();
@@ -445,7 +449,7 @@ async fn a_server_that_cannot_run_the_tests_is_given_up_with_the_reason() {
         site.run(script(""))
             .await
             .unwrap_err()
-            .starts_with("it refuses the credentials")
+            .starts_with("it rejected the credentials")
     );
     assert!(
         Site::new(Md5, false)

@@ -1,4 +1,5 @@
-//! Stands in for `runner` in the actions of the gateway's tests, with the hidden first arguments that an action needs.
+//! Stands in for `runner` in the actions of the gateway's tests, with the hidden first arguments
+//! that an action needs.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

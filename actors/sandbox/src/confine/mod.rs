@@ -1,12 +1,12 @@
-//! Confines a [job process](super::job_process) with every test that it starts, or the [whole of `runner`](super::outer).
-//! docs/design/security.md has the promise.
+//! Confines a [job process](super::job_process) and every test that it starts, or the [whole of
+//! `runner`](super::outer). See docs/design/security.md for the guarantees.
 //!
-//! Each step applies to the calling thread and its descendants, and cannot be undone. So the steps run while the
-//! process has one thread, and the process ends with its job.
+//! Each step applies to the calling thread and its descendants, and is irreversible. The steps
+//! therefore run while the process is single-threaded, and the process exits when its job ends.
 //!
-//! Namespaces hide the machine's processes and network, and `mounts` builds a root directory that has only the paths
-//! that are `visible`. Landlock restricts tests to the same paths, also where namespaces are barred. Last, `syscalls`
-//! refuses what reaches past both.
+//! Namespaces hide the machine's processes and network, and `mounts` builds a root directory
+//! containing only the `visible` paths. Landlock restricts tests to the same paths, even where
+//! namespaces are unavailable. Finally, `syscalls` blocks the system calls that could bypass both.
 
 mod mounts;
 mod syscalls;
@@ -33,37 +33,44 @@ pub use self::mounts::{SPARE_CACHE_DIR, TEMP_DIR};
 use self::visible::Visible;
 pub use self::visible::is_installed;
 
-/// What a job's tests may access besides the installed system. Paths are absolute, and need not be UTF-8.
+/// What a job's tests may access besides the installed system. Paths are absolute, and need not be
+/// UTF-8.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Confinement {
     /// Which mechanisms are used. If one of them fails, the job does not start.
     pub extent: Extent,
     /// The network that tests can use.
     pub network: JobNetwork,
-    /// Files and directories that may be read and run. Missing ones are skipped.
+    /// Files and directories that may be read and executed. Missing ones are skipped.
     pub read: Vec<OsString>,
     /// Files and directories with full access.
     pub write: Vec<OsString>,
-    /// Directories that are not part of the installed system, even if they are below `/opt` or the like.
+    /// Directories to exclude from the installed system, even if they are under `/opt` or a similar
+    /// directory.
     pub hide: Vec<OsString>,
-    /// Symlinks to create, each with its target, so that the paths above can be reached as the user spells them.
+    /// Symlinks to create, with their targets, so that the paths above are reachable as the user
+    /// wrote them.
     pub links: Vec<(OsString, OsString)>,
-    /// The user and group id of the tests; only root can change them. `None`: those of this process.
+    /// The user and group ID for the tests, which only root can change. `None` keeps this process's
+    /// IDs.
     pub user: Option<u32>,
 }
 
 /// What is being confined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Layer<'a> {
-    /// A job process. `tmpfs` is the size in bytes of `/tmp` and the like together; by default, half of the memory.
+    /// A job process. `tmpfs` is the combined size in bytes of `/tmp` and similar directories; the
+    /// default is half of the memory.
     Job { tmpfs: Option<u64> },
-    /// `runner`, in the working directory `dir`. It must still be able to confine job processes, so it may create
-    /// namespaces and mounts. Its root directory is read-only, so that no file is silently written to nowhere.
+    /// `runner` itself, in the working directory `dir`. It must still be able to confine job
+    /// processes, so it may create namespaces and mounts. Its root directory is read-only, so that
+    /// writes fail instead of being silently lost.
     Outer { dir: &'a Path },
 }
 
 impl Confinement {
-    /// Returns the strictest confinement, which shows only the installed system and has a loopback interface.
+    /// Returns the strictest confinement, which exposes only the installed system and a loopback
+    /// interface.
     pub fn full() -> Self {
         Self {
             extent: Extent::Full,
@@ -76,16 +83,16 @@ impl Confinement {
         }
     }
 
-    /// Whether the tests have a network namespace of their own.
+    /// Whether the tests run in a private network namespace.
     pub fn has_own_network(&self) -> bool {
         self.extent == Extent::Full && self.network != JobNetwork::Host
     }
 
-    /// Makes the supervisor's next child the init process of a new PID namespace. The caller must have one
-    /// thread, and cannot start another one afterwards.
+    /// Makes the supervisor's next child the init process of a new PID namespace. The caller must
+    /// be single-threaded, and cannot start threads afterwards.
     ///
     /// # Errors
-    /// Namespaces are barred.
+    /// Namespaces are unavailable.
     pub(crate) fn prepare_child(&self) -> Result<(), ConfineError> {
         if self.extent == Extent::Full {
             prepare_pid_namespace()
@@ -94,48 +101,53 @@ impl Confinement {
         }
     }
 
-    /// Confines that child, which must have one thread. Returns whether it has a user namespace of its own.
+    /// Confines the child spawned after [`Self::prepare_child`], which must be single-threaded.
+    /// Returns whether it is in a private user namespace.
     ///
     /// # Errors
-    /// The step that failed. The process is then half confined, and has to exit.
+    /// Returns the step that failed. The process is then partially confined and must exit.
     pub(crate) fn enter(&self, layer: Layer<'_>) -> Result<bool, ConfineError> {
         let full = self.extent == Extent::Full;
         let is_root = geteuid().is_root();
-        // Each step takes away something that the steps before it need, so their order is fixed. Links are resolved first,
-        // while the machine's own root is still in place.
+        // The order is fixed, because each step removes something that the earlier steps need.
+        // Symlinks are resolved first, while the machine's root is still in place.
         let visible = Visible::new(self)?;
         if full {
-            // The kernel lists the sockets of the current network namespace, so the list is read before that is left.
+            // The kernel only lists the sockets of the current network namespace, so read the list
+            // before leaving it.
             let sockets = fs::read("/proc/net/unix").doing("list unix sockets")?;
             enter_namespaces(self.network)?;
             mounts::change_root(&visible, &sockets, layer, self.user)?;
         }
-        // Mounting needed the rights of root, which the change of user gives up.
+        // Mounting needs root privileges, so only change user afterwards.
         if let Some(id) = self.user {
             change_user(id)?;
             visible.check_reachable(id)?;
         }
-        // Root needs a user namespace only to have the job's processes counted apart, and can do without.
-        let own_users = full && (!is_root || enter_user_namespace().is_ok());
+        // For root, a user namespace only serves to count the job's processes separately, so
+        // failing to create one is not an error.
+        let has_user_namespace = full && (!is_root || enter_user_namespace().is_ok());
         drop_capabilities()?;
-        // Tests have the same user, but must not trace this process or open its pipes through /proc.
+        // Tests run as the same user, but must not trace this process or open its pipes through
+        // /proc.
         set_dumpable_behavior(DumpableBehavior::NotDumpable).doing("forbid tracing")?;
-        // Landlock forbids further mounts, and seccomp forbids user namespaces, so these two come last.
+        // Landlock forbids further mounts, and seccomp forbids user namespaces, so these two come
+        // last.
         if self.extent != Extent::Off {
             let is_job = matches!(layer, Layer::Job { .. });
             let scoped = is_job && visible.restrict(self.extent)?;
             syscalls::filter(self, scoped, is_job)?;
         }
-        Ok(own_users)
+        Ok(has_user_namespace)
     }
 }
 
 /// The network of a job's tests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobNetwork {
-    /// IPv4 and IPv6 are refused.
+    /// IPv4 and IPv6 are blocked.
     None,
-    /// A loopback interface of the job's own. Without namespaces, the same as `None`.
+    /// A loopback interface private to the job. Without namespaces, this is the same as `None`.
     #[default]
     Loopback,
     /// The network of this machine.
@@ -150,9 +162,9 @@ pub struct ConfineError {
     source: Box<dyn Error + Send + Sync>,
 }
 
-/// Names the step that an error comes from.
+/// Adds the name of the failed step to an error.
 pub(crate) trait Doing<T> {
-    /// `doing` reads well after "cannot".
+    /// `doing` completes the message "cannot ...", such as `mount /proc`.
     fn doing(self, doing: impl Display) -> Result<T, ConfineError>;
 }
 
@@ -165,21 +177,25 @@ impl<T, E: Into<Box<dyn Error + Send + Sync>>> Doing<T> for Result<T, E> {
     }
 }
 
-/// Makes the next child init of a new PID namespace, with the capabilities that [`enter_namespaces`] and the mounts need.
+/// Makes the next child init of a new PID namespace, with the capabilities that
+/// [`enter_namespaces`] and the mounts need.
 fn prepare_pid_namespace() -> Result<(), ConfineError> {
-    // Root sets the job up as itself: the user of the tests may be unable to reach the workspace.
+    // Root sets up the job under its own ID, because the tests' user may be unable to reach the
+    // workspace.
     if !geteuid().is_root() {
         enter_user_namespace().doing("create a user namespace")?;
-        pass_on(CapabilitySet::SYS_ADMIN | CapabilitySet::NET_ADMIN | CapabilitySet::SETPCAP)
-            .doing("use a user namespace")?;
+        keep_across_exec(
+            CapabilitySet::SYS_ADMIN | CapabilitySet::NET_ADMIN | CapabilitySet::SETPCAP,
+        )
+        .doing("use a user namespace")?;
     }
     unshare(CloneFlags::CLONE_NEWPID)
         .map_err(io::Error::from)
         .doing("create a PID namespace")
 }
 
-/// Lets capabilities survive an exec.
-fn pass_on(wanted: CapabilitySet) -> rustix::io::Result<()> {
+/// Makes these capabilities ambient, so that they survive an exec.
+fn keep_across_exec(wanted: CapabilitySet) -> rustix::io::Result<()> {
     let mut sets = capabilities(None)?;
     sets.inheritable = wanted;
     set_capabilities(None, sets)?;
@@ -204,16 +220,17 @@ fn enter_namespaces(network: JobNetwork) -> Result<(), ConfineError> {
 /// The id of the user `nobody` and of its group.
 const NOBODY: u32 = 65534;
 
-/// Returns the user and group id that tests of clients get if this process is root: that of `nobody`. `None` for other
-/// users, and in a user namespace without that id, such as that of `unshare -r`.
+/// Returns the user and group ID for clients' tests if this process is root: that of `nobody`.
+/// Returns `None` for other users, and in a user namespace that does not map that ID, such as one
+/// created by `unshare -r`.
 pub fn guest_user() -> Option<u32> {
-    let exists = |map| fs::read_to_string(map).map_or(true, |map| maps(&map, NOBODY));
+    let exists = |map| fs::read_to_string(map).map_or(true, |map| is_mapped(&map, NOBODY));
     (geteuid().is_root() && exists("/proc/self/uid_map") && exists("/proc/self/gid_map"))
         .then_some(NOBODY)
 }
 
-/// Whether an id is in a map of user_namespaces(7).
-fn maps(map: &str, id: u32) -> bool {
+/// Whether `id` is mapped in the contents of a `uid_map` or `gid_map` file (user_namespaces(7)).
+fn is_mapped(map: &str, id: u32) -> bool {
     map.lines().any(|line| {
         let numbers: Vec<u64> = line
             .split_whitespace()
@@ -223,7 +240,7 @@ fn maps(map: &str, id: u32) -> bool {
     })
 }
 
-/// Changes user and group to this id, without other groups.
+/// Switches the user and group to this ID, and drops supplementary groups.
 fn change_user(id: u32) -> Result<(), ConfineError> {
     let user = Uid::from_raw(id);
     let group = Gid::from_raw(id);
@@ -233,9 +250,10 @@ fn change_user(id: u32) -> Result<(), ConfineError> {
         .doing(format_args!("run tests as user {id}"))
 }
 
-/// Drops all capabilities. No program can bring one back, not even for root.
+/// Drops all capabilities. Executing a program cannot regain them, even as root.
 fn drop_capabilities() -> Result<(), ConfineError> {
-    // This fails after the last capability, or at once without CAP_SETPCAP. no_new_privs is enough by itself.
+    // The error is ignored: it occurs after the last capability, or immediately without
+    // CAP_SETPCAP, and no_new_privs is sufficient by itself.
     let _ = (0..u64::BITS).try_for_each(|bit| {
         remove_capability_from_bounding_set(CapabilitySet::from_bits_retain(1 << bit))
     });
@@ -258,9 +276,9 @@ mod tests {
 
     #[test]
     fn nobody_exists_only_where_the_map_has_it() {
-        assert!(maps("         0          0 4294967295\n", NOBODY));
-        assert!(maps("0 1000 1\n1 100000 65534\n", NOBODY));
-        assert!(!maps("0 1000 1\n1 100000 65533\n", NOBODY));
-        assert!(!maps("", NOBODY));
+        assert!(is_mapped("         0          0 4294967295\n", NOBODY));
+        assert!(is_mapped("0 1000 1\n1 100000 65534\n", NOBODY));
+        assert!(!is_mapped("0 1000 1\n1 100000 65533\n", NOBODY));
+        assert!(!is_mapped("", NOBODY));
     }
 }

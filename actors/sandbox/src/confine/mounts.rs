@@ -1,7 +1,9 @@
-//! A job's own root directory: an empty tmpfs into which the visible paths are bound.
+//! Builds a job's private root directory: an empty tmpfs with the visible paths bind-mounted into
+//! it.
 //!
-//! Covering `/run`, `/tmp` and the homes would not do. Before Linux 7.1, Landlock lets a process connect to every unix
-//! socket that it can name, and those may be anywhere.
+//! Masking `/run`, `/tmp` and the home directories would not be enough. Before Linux 7.1, Landlock
+//! lets a process connect to any unix socket that it can reach by path, and sockets may be
+//! anywhere.
 
 use std::ffi::{CString, OsStr, OsString};
 use std::fs::{self, File, Permissions};
@@ -22,14 +24,15 @@ use rustix::process::{chdir, pivot_root, umask};
 use super::visible::{Permission, TEMPORARY, Visible};
 use super::{ConfineError, Doing, Layer};
 
-/// The directory for temporary files in the outer layer of `--sandbox`. It starts empty, and is gone afterwards.
+/// The temporary directory in the outer layer of `--sandbox`. It starts empty and is discarded
+/// afterwards.
 pub const TEMP_DIR: &str = "/run/flotilla/tmp";
-/// A second such directory, which is the cache if the user has none that is safe to use.
+/// A second temporary directory, used as the cache if the user has no cache that is safe to use.
 pub const SPARE_CACHE_DIR: &str = "/run/flotilla/cache";
 
-/// Where the new root is mounted at first; any directory that exists will do.
+/// The initial mount point of the new root. Any existing directory will do.
 const STAGE: &str = "/dev";
-/// Where the machine's root is while the new one is filled.
+/// The mount point of the machine's root while the new root is populated.
 const OLD: &str = "/.old";
 /// The links in `/dev`, with their targets.
 const DEVICE_LINKS: [(&str, &str); 5] = [
@@ -40,26 +43,29 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
     ("/dev/ptmx", "pts/ptmx"),
 ];
 
-/// Replaces the root of this mount namespace, which must be a new one. `sockets` is the machine's `/proc/net/unix`, and
-/// `user` is [`Confinement::user`](super::Confinement::user).
+/// Replaces the root of this mount namespace, which must be a new one. `sockets` is the machine's
+/// `/proc/net/unix`, and `user` is [`Confinement::user`](super::Confinement::user).
 pub(super) fn change_root(
     visible: &Visible,
     sockets: &[u8],
     layer: Layer<'_>,
     user: Option<u32>,
 ) -> Result<(), ConfineError> {
-    // A daemon gives the workspace to the user of its tests. A checkout stays with its owner, and is mapped instead.
+    // A daemon transfers ownership of the workspace to the tests' user. A checkout keeps its owner,
+    // and is ID-mapped instead.
     let (size, new_owner) = match layer {
         Layer::Job { tmpfs } => (tmpfs, None),
         Layer::Outer { .. } => (None, user),
     };
-    // The tests may have another user, who must pass through the new directories.
+    // The tests may run as another user, who must be able to traverse the new directories.
     let mask = umask(Mode::from_raw_mode(0o022));
     empty_root(size).doing("mount a root directory")?;
-    // The kernel allows this only while the machine's /proc is in sight, and no part of it is covered.
+    // The kernel only allows a new /proc mount while the machine's /proc is fully visible, so do
+    // this before the old root is unmounted.
     mount_new("proc", "/proc", MountFlags::NODEV | MountFlags::NOEXEC, "").doing("mount /proc")?;
     devices().doing("set up /dev")?;
-    // A directory comes before what is below it. What has the permission of its parent is there already.
+    // Parents are visited before their children. A path with the same permission as its parent is
+    // already mounted.
     for (path, permission) in &visible.paths {
         if path.parent().and_then(|parent| visible.permission(parent)) != Some(*permission) {
             let is_writable = *permission == Permission::Write;
@@ -68,15 +74,17 @@ pub(super) fn change_root(
     }
     unmount(OLD, UnmountFlags::DETACH).doing("unmount the old root")?;
     fs::remove_dir(OLD).doing("remove the old root")?;
-    // A read-only mount does not keep a test from connecting to a socket, so each one that has come along is covered.
+    // A read-only mount does not stop a test from connecting to a socket, so mask every socket that
+    // is now visible.
     for socket in socket_paths(sockets) {
         if fs::metadata(socket).is_ok_and(|meta| meta.file_type().is_socket()) {
             mount_bind("/dev/null", socket).doing(format_args!("cover {}", socket.display()))?;
         }
     }
-    // Only now do all mounts exist that have to become read-only.
+    // All the mounts that must become read-only now exist.
     protect(visible)?;
-    // The old root is gone, so a link that appears at this moment leads to nothing that tests do not have anyway.
+    // The old root is gone, so a symlink swapped in at this point cannot expose anything new to
+    // tests.
     for path in visible
         .protected
         .iter()
@@ -87,7 +95,7 @@ pub(super) fn change_root(
             .doing(format_args!("make {} read-only", path.display()))?;
     }
     for (alias, real) in &visible.aliases {
-        // If this fails, the name is below a visible directory, and exists already.
+        // If this fails, the alias is inside a visible directory and already exists.
         let _ = create_parent(alias).and_then(|()| symlink(real, alias));
     }
     if let Layer::Outer { dir } = layer {
@@ -97,7 +105,8 @@ pub(super) fn change_root(
     Ok(())
 }
 
-/// Creates the working directory `dir` and the temporary directories, and makes the rest of the tmpfs read-only.
+/// Creates the working directory `dir` and the temporary directories, and makes the rest of the
+/// tmpfs read-only.
 fn freeze_root(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     for temporary in [TEMP_DIR, SPARE_CACHE_DIR] {
@@ -111,7 +120,7 @@ fn empty_root(size: Option<u64>) -> io::Result<()> {
         "/",
         MountPropagationFlags::PRIVATE | MountPropagationFlags::REC,
     )?;
-    // An empty file takes about 1 KiB of the kernel's memory.
+    // An empty file takes about 1 KiB of kernel memory, so limit the number of inodes too.
     let limits = size.map(|size| format!(",size={size},nr_inodes={}", (size >> 14).max(4096)));
     mount_new(
         "tmpfs",
@@ -130,7 +139,7 @@ fn empty_root(size: Option<u64>) -> io::Result<()> {
 }
 
 fn devices() -> io::Result<()> {
-    // All namespaces draw their terminals from one pool.
+    // All namespaces allocate terminals from one shared pool, so cap how many a job can take.
     mount_new(
         "devpts",
         "/dev/pts",
@@ -153,7 +162,8 @@ fn mount_new(kind: &str, at: &str, flags: MountFlags, options: &str) -> io::Resu
     )?)
 }
 
-/// Shows a path of the old root at the same place in the new one, as belonging to `owner` if that is given.
+/// Bind-mounts a path from the old root at the same location in the new one, ID-mapped to `owner`
+/// if given.
 fn bind(path: &Path, owner: Option<u32>) -> Result<(), ConfineError> {
     let source = Path::new(OLD).join(path.strip_prefix("/").unwrap_or(path));
     let shown = path.display();
@@ -187,7 +197,8 @@ fn create_parent(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all)
 }
 
-/// Makes mounts read-only unless tests may write there: Landlock does not guard modes, times and attributes of files.
+/// Makes mounts read-only unless tests may write there, because Landlock does not protect file
+/// modes, timestamps or attributes.
 fn protect(visible: &Visible) -> Result<(), ConfineError> {
     let mounts = fs::read("/proc/self/mountinfo").doing("list mounts")?;
     for point in mount_points(&mounts) {
@@ -195,7 +206,7 @@ fn protect(visible: &Visible) -> Result<(), ConfineError> {
             continue;
         }
         match read_only(&point) {
-            // Another mount or a closed directory keeps tests away from it.
+            // Another mount or an inaccessible directory already hides it from tests.
             Err(Errno::ACCESS | Errno::NOENT | Errno::INVAL)
                 if !visible.paths.contains_key(&point) => {}
             done => done.doing(format_args!("make {} read-only", point.display()))?,
@@ -205,7 +216,7 @@ fn protect(visible: &Visible) -> Result<(), ConfineError> {
 }
 
 fn read_only(point: &Path) -> Result<(), Errno> {
-    // A user namespace may not clear the flags that it has inherited.
+    // A user namespace may not clear the mount flags that it inherited, so preserve them.
     let before = statvfs(point)?.f_flag;
     let mut flags = MountFlags::BIND | MountFlags::RDONLY | MountFlags::NOSUID;
     flags.set(MountFlags::NODEV, before.contains(StatVfsMountFlags::NODEV));
@@ -216,7 +227,8 @@ fn read_only(point: &Path) -> Result<(), Errno> {
     mount_remount(point, flags, "")
 }
 
-/// Returns the fifth field of each line of proc_pid_mountinfo(5), in which `\040` is a blank.
+/// Returns the fifth field of each line of proc_pid_mountinfo(5), decoding escapes such as `\040`
+/// for a space.
 fn mount_points(mounts: &[u8]) -> impl Iterator<Item = PathBuf> {
     mounts.split(|byte| *byte == b'\n').filter_map(|line| {
         let mut pieces = line

@@ -1,7 +1,7 @@
-//! Confinement by seccomp: refuses the system calls that reach past namespaces and Landlock.
+//! The seccomp filter, which blocks the system calls that could bypass namespaces and Landlock.
 //!
-//! The filter is a list of refusals, because engines and sanitizers use almost everything else. A process that makes a call of
-//! another architecture, such as a 32-bit program, is killed.
+//! The filter is a denylist, because engines and sanitizers use almost everything else. A process
+//! that makes a system call for another architecture, such as a 32-bit program, is killed.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,18 @@ use seccompiler::{
 
 use super::{ConfineError, Confinement, Doing, JobNetwork};
 
-/// Calls that seem not to exist, so that programs fall back on others. A filter can see neither the operations of
-/// io_uring nor the flags of `clone3` and `openat2`.
-const ABSENT: &[c_long] = &[
+/// Calls that fail with ENOSYS, so that programs fall back on alternatives. A filter cannot inspect
+/// io_uring operations or the flags of `clone3` and `openat2`.
+const UNAVAILABLE_CALLS: &[c_long] = &[
     libc::SYS_io_uring_setup,
     libc::SYS_io_uring_enter,
     libc::SYS_io_uring_register,
     libc::SYS_clone3,
     libc::SYS_openat2,
 ];
-/// Calls that are always refused: keyrings, IPC objects that outlive their processes, and views into the kernel.
-const REFUSED: &[c_long] = &[
+/// Calls that are always denied: keyrings, IPC objects that outlive their processes, and kernel
+/// introspection.
+const DENIED_CALLS: &[c_long] = &[
     libc::SYS_keyctl,
     libc::SYS_add_key,
     libc::SYS_request_key,
@@ -47,7 +48,7 @@ const REFUSED: &[c_long] = &[
     libc::SYS_perf_event_open,
     libc::SYS_syslog,
 ];
-/// Calls whose first argument is a process. They are allowed for 0, the caller.
+/// Calls whose first argument is a PID. They are only allowed for 0, the caller.
 const ONLY_ON_ITSELF: &[c_long] = &[
     libc::SYS_prlimit64,
     libc::SYS_sched_setaffinity,
@@ -55,7 +56,8 @@ const ONLY_ON_ITSELF: &[c_long] = &[
     libc::SYS_sched_setparam,
     libc::SYS_sched_setattr,
 ];
-/// Calls that change or watch a file by its path, unseen by Landlock. Refused if all paths are in sight.
+/// Calls that modify or watch a file by path, which Landlock does not check. Denied if the job has
+/// no private root.
 const BY_PATH: &[c_long] = &[
     libc::SYS_fchmodat,
     libc::SYS_fchownat,
@@ -65,14 +67,15 @@ const BY_PATH: &[c_long] = &[
     libc::SYS_lremovexattr,
     libc::SYS_inotify_add_watch,
     libc::SYS_fanotify_mark,
-    // fchmodat2, setxattrat, removexattrat and file_setattr have the same numbers on all architectures.
+    // fchmodat2, setxattrat, removexattrat and file_setattr have the same numbers on all
+    // architectures.
     FCHMODAT2,
     463,
     466,
     469,
 ];
 const FCHMODAT2: c_long = 452;
-/// The older forms of these, which newer architectures do not have.
+/// The legacy forms of the calls in [`BY_PATH`], which newer architectures lack.
 #[cfg(target_arch = "x86_64")]
 const OLD_BY_PATH: &[c_long] = &[
     libc::SYS_chmod,
@@ -106,28 +109,31 @@ const SETS_MODE: &[(c_long, u8)] = &[
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_mknod, 1),
 ];
-/// Refused ioctls: typing and pasting into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and FS_IOC_ZERO_RANGE, which do what
-/// `fallocate` does.
-const IOCTLS: [c_int; 5] = [
+/// Denied ioctls: injecting input into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and
+/// FS_IOC_ZERO_RANGE, which are equivalent to `fallocate`.
+const DENIED_IOCTLS: [c_int; 5] = [
     libc::TIOCSTI as c_int,
     libc::TIOCLINUX as c_int,
     0x4030_5828,
     0x4030_582a,
     0x4030_5839,
 ];
-/// The first argument of ioprio_set(2) for a single process, and that of setpriority(2).
+/// The first argument of ioprio_set(2) that selects a single process. `PRIO_PROCESS` is the
+/// equivalent for setpriority(2).
 const IOPRIO_WHO_PROCESS: c_int = 1;
 const PRIO_PROCESS: c_int = 0;
 /// The bits of a socket's type that are not flags.
 const SOCKET_TYPE: u64 = 0xf;
-/// The bit that marks calls of the x32 ABI, which have the architecture of x86-64 but other numbers.
+/// The bit that marks x32 ABI calls, which report the x86-64 architecture but use different
+/// numbers.
 const X32: u32 = 0x4000_0000;
 
-/// Calls, each with the cases in which it is refused; without any, it always is.
+/// Maps each call to the conditions under which it is denied. A call with no conditions is always
+/// denied.
 type RefusedCalls = BTreeMap<c_long, Vec<SeccompRule>>;
 
-/// Installs the filters on this thread. `scoped`: Landlock keeps tests from abstract sockets outside the job. Only a
-/// process that is not a job may create user namespaces.
+/// Installs the filters on this thread. `scoped` means that Landlock blocks access to abstract
+/// sockets outside the job. User namespaces may only be created if `is_job` is false.
 pub(super) fn filter(
     confinement: &Confinement,
     scoped: bool,
@@ -135,8 +141,13 @@ pub(super) fn filter(
 ) -> Result<(), ConfineError> {
     let programs = || -> Result<_, BackendError> {
         Ok([
-            [&without_x32()[..], &program(always(ABSENT), libc::ENOSYS)?].concat(),
-            // `fallocate` could fill the disk between two checks. The C library writes zeros instead.
+            [
+                &without_x32()[..],
+                &program(always(UNAVAILABLE_CALLS), libc::ENOSYS)?,
+            ]
+            .concat(),
+            // `fallocate` could fill the disk between two checks of the disk limit. When it is
+            // unsupported, the C library writes zeros instead.
             program(always(&[libc::SYS_fallocate]), libc::EOPNOTSUPP)?,
             program(refused(confinement, scoped, is_job)?, libc::EPERM)?,
         ])
@@ -155,8 +166,9 @@ fn refused(
     is_job: bool,
 ) -> Result<RefusedCalls, BackendError> {
     let full = confinement.extent == Extent::Full;
-    let mut calls = always(REFUSED);
-    // Without a PID namespace, a test could otherwise slow down or limit the other processes of its user.
+    let mut calls = always(DENIED_CALLS);
+    // Without a PID namespace, a test could otherwise slow down or limit the other processes of its
+    // user.
     for call in ONLY_ON_ITSELF {
         calls.insert(*call, vec![when([(0, Ne, 0)])?]);
     }
@@ -166,13 +178,14 @@ fn refused(
     ] {
         calls.insert(call, vec![when([(0, Ne, process)])?, when([(1, Ne, 0)])?]);
     }
-    // A user namespace of its own would give a test capabilities, and with them much more of the kernel.
+    // A new user namespace would give a test capabilities, exposing much more of the kernel.
     if is_job {
         for call in [libc::SYS_unshare, libc::SYS_clone] {
             calls.insert(call, vec![when([has_bits(0, libc::CLONE_NEWUSER)])?]);
         }
     } else {
-        // The checkout outlives the sandbox, and its files belong to the user. If that is root, the group matters too.
+        // The checkout outlives the sandbox and its files belong to the user, so deny setuid. If
+        // the user is root, deny setgid too.
         let mut bits = vec![libc::S_ISUID];
         bits.extend(confinement.user.map(|_| libc::S_ISGID));
         for (call, mode) in SETS_MODE {
@@ -184,12 +197,13 @@ fn refused(
     }
     calls.insert(
         libc::SYS_ioctl,
-        IOCTLS
+        DENIED_IOCTLS
             .iter()
             .map(|ioctl| when([(1, Eq, *ioctl)]))
             .collect::<Result<_, _>>()?,
     );
-    // With this option, a tracer can keep a killed process from ending. LeakSanitizer traces without it.
+    // Deny PTRACE_O_TRACEEXIT, with which a tracer can prevent a killed process from exiting.
+    // LeakSanitizer, which needs ptrace, does not use that option.
     let holds = |request| when([(0, Eq, request), has_bits(3, libc::PTRACE_O_TRACEEXIT)]);
     calls.insert(
         libc::SYS_ptrace,
@@ -199,10 +213,12 @@ fn refused(
         ],
     );
     calls.extend(refused_sockets(confinement.network, full, scoped)?);
-    // Without a root of its own, the job sees all paths, and no read-only mount guards what Landlock does not.
+    // Without a private root, the job sees all paths, and no read-only mount covers the gaps in
+    // Landlock.
     if !full {
         calls.extend(always(&[BY_PATH, OLD_BY_PATH].concat()));
-        // Landlock allows opening any file for neither reading nor writing, which is enough for `fchmod`.
+        // Landlock allows opening any file with access mode 3 (neither read nor write), which is
+        // enough for `fchmod`, so deny that mode.
         for (call, flags) in OPENS {
             calls.insert(
                 *call,
@@ -215,21 +231,24 @@ fn refused(
     Ok(calls)
 }
 
-/// Returns the cases in which `socket` and `socketpair` are refused. `full`: the job has namespaces.
+/// Returns the conditions under which `socket` and `socketpair` are denied. `full` means that the
+/// job has namespaces.
 fn refused_sockets(
     network: JobNetwork,
     full: bool,
     scoped: bool,
 ) -> Result<RefusedCalls, BackendError> {
-    // Unix sockets are safe only in a root of the job's own, where the machine's sockets have no path. Loopback is safe
-    // only in a network namespace, where it is not that of the machine.
+    // Unix sockets are only safe in a private root, where the machine's sockets have no path.
+    // Loopback is only safe in a network namespace, where it is separate from the machine's.
     let (unix, internet) = match network {
         JobNetwork::None => (full, false),
         JobNetwork::Loopback => (full, full),
-        // Abstract sockets belong to the network namespace.
+        // Abstract sockets belong to the network namespace, which is the machine's here, so
+        // Landlock must block them.
         JobNetwork::Host => (full && scoped, true),
     };
-    // getifaddrs(3) needs it, and so Node's `os.networkInterfaces()`. Without capabilities it only reads.
+    // getifaddrs(3) needs netlink, and so does Node's `os.networkInterfaces()`. Without
+    // capabilities it is read-only.
     let routes = full && internet;
     let families = [
         (libc::AF_UNIX, unix),
@@ -237,7 +256,7 @@ fn refused_sockets(
         (libc::AF_INET6, internet),
         (libc::AF_NETLINK, routes),
     ];
-    // A rule can only say when a call is refused: here, if the family differs from each allowed one.
+    // Rules can only deny, so deny any family that differs from every allowed one.
     let others = families
         .into_iter()
         .filter(|(_, allowed)| *allowed)
@@ -246,12 +265,12 @@ fn refused_sockets(
     let sockets = if unix || internet {
         vec![when(others)?, other_netlink]
     } else {
-        // A call without rules is always refused.
+        // A call with no rules is always denied.
         Vec::new()
     };
     let mut pairs = vec![when([(0, Ne, libc::AF_UNIX)])?];
     if !unix {
-        // One end of a pair for datagrams can send to any address.
+        // Either end of a datagram pair can send to any address, so deny such pairs too.
         for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW] {
             pairs.push(when([(1, MaskedEq(SOCKET_TYPE), kind)])?);
         }
@@ -263,8 +282,8 @@ fn always(calls: &[c_long]) -> RefusedCalls {
     calls.iter().map(|call| (*call, Vec::new())).collect()
 }
 
-/// Returns the case that all of these hold: the index of an argument, a comparison, and a value. Like the kernel, it ignores the
-/// upper half of the argument.
+/// Returns a rule that matches if all conditions hold. Each is an argument index, a comparison and
+/// a value. Like the kernel, the rule ignores the upper half of the argument.
 fn when(
     all: impl IntoIterator<Item = (u8, SeccompCmpOp, c_int)>,
 ) -> Result<SeccompRule, BackendError> {
@@ -294,7 +313,8 @@ fn program(calls: RefusedCalls, errno: c_int) -> Result<BpfProgram, BackendError
     .try_into()
 }
 
-/// Returns the start of a program that refuses all x32 calls; seccompiler has no rule for a range of numbers.
+/// Returns a program prefix that denies all x32 calls, since seccompiler cannot match a range of
+/// numbers.
 fn without_x32() -> [sock_filter; 3] {
     let instruction = |code: u32, k, jf| sock_filter {
         code: code as u16,

@@ -1,7 +1,7 @@
-//! Which paths of this machine a job's tests get, and how Landlock keeps them from all others.
+//! Determines which paths a job's tests can access, and uses Landlock to block all others.
 //!
-//! Landlock covers files from Linux 5.13 on, signals and abstract sockets from 6.12, and sockets with a path from 7.1.
-//! The network is left to its namespace and to seccomp.
+//! Landlock covers files from Linux 5.13 on, signals and abstract sockets from 6.12, and sockets
+//! with a path from 7.1. The network is left to its namespace and to seccomp.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -41,12 +41,12 @@ const DEVICES: [&str; 6] = [
     "/dev/urandom",
     "/dev/tty",
 ];
-/// The directories that are empty and writable in a job's own root.
+/// The directories that are empty and writable in a job's private root.
 pub(super) const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/run", "/dev/shm"];
-/// The newest version of Landlock that is known here; an older kernel enforces the rights that it has.
+/// The newest Landlock ABI that we support. An older kernel enforces the subset that it implements.
 const LANDLOCK: ABI = ABI::V10;
 
-/// Whether a path without links is in the installed system, which tests can read unless it is
+/// Whether a resolved path is part of the installed system, which tests can read unless it is
 /// [hidden](Confinement::hide).
 pub fn is_installed(path: &Path) -> bool {
     INSTALLED
@@ -59,25 +59,25 @@ pub fn is_installed(path: &Path) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Permission {
     Read,
-    /// Read and write a device, but not change its file.
+    /// Read and write a device, but not modify the device node.
     Device,
     Write,
 }
 
-/// The paths that tests get.
+/// The paths that tests can access.
 #[derive(Debug, Default)]
 pub(super) struct Visible {
-    /// Paths without links; a directory comes before what is below it.
+    /// Resolved paths, with each directory ordered before its contents.
     pub paths: BTreeMap<PathBuf, Permission>,
     /// Other names of these paths, such as `/bin` for `/usr/bin`.
     pub aliases: BTreeMap<PathBuf, PathBuf>,
-    /// Paths below a writable directory that are to be read-only. Tests may have made links of them, so they are never
-    /// looked up among the machine's files.
+    /// Paths inside a writable directory that must be read-only. Tests may have replaced them with
+    /// symlinks, so they are never resolved against the machine's root.
     pub protected: Vec<PathBuf>,
 }
 
 impl Visible {
-    /// Looks the paths up. Those that are only read need not exist.
+    /// Resolves the paths. Read-only paths need not exist.
     pub fn new(confinement: &Confinement) -> Result<Self, ConfineError> {
         let mut visible = Self::default();
         let hidden: Vec<_> = confinement
@@ -123,14 +123,15 @@ impl Visible {
         Ok(visible)
     }
 
-    /// Returns what tests may do with a path without links; `None` if they do not get it.
+    /// Returns the tests' permission for a resolved path, or `None` if it is not visible.
     pub fn permission(&self, path: &Path) -> Option<Permission> {
         path.ancestors()
             .find_map(|above| self.paths.get(above))
             .copied()
     }
 
-    /// Checks that the current user, who has this id, may pass through the directories above all paths.
+    /// Checks that the current user, whose ID is `user`, can traverse the parent directories of all
+    /// paths.
     pub fn check_reachable(&self, user: u32) -> Result<(), ConfineError> {
         for path in self.paths.keys() {
             fs::metadata(path).doing(format_args!(
@@ -141,7 +142,8 @@ impl Visible {
         Ok(())
     }
 
-    /// Restricts this thread to the visible paths. Returns whether signals and abstract sockets stay within the job.
+    /// Restricts this thread to the visible paths. Returns whether signals and abstract sockets
+    /// stay within the job.
     pub fn restrict(&self, extent: Extent) -> Result<bool, ConfineError> {
         let all = AccessFs::from_all(LANDLOCK);
         let read = AccessFs::Execute | AccessFs::ReadFile | AccessFs::ReadDir;
@@ -194,8 +196,8 @@ impl Visible {
         Ok(real)
     }
 
-    /// Adds a path for reading, but not the hidden directories below it. Landlock knows no exceptions, so their siblings
-    /// are added one by one.
+    /// Adds a path for reading, excluding any hidden directories below it. Landlock has no deny
+    /// rules, so their siblings are added individually.
     fn add_without(&mut self, path: PathBuf, hidden: &[PathBuf]) {
         if !hidden
             .iter()
@@ -207,7 +209,8 @@ impl Visible {
         for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
             let entry = entry.path();
             if entry.is_symlink() {
-                // The link works if its target is visible, and a dangling one is of no use.
+                // Recreate the link as an alias, which works if its target is visible. Dangling
+                // links are skipped.
                 let _ = self.resolve(&entry);
             } else if !hidden.contains(&entry) && (entry.is_dir() || entry.is_file()) {
                 self.add_without(entry, hidden);

@@ -1,4 +1,5 @@
-//! The owner's side of a job process, and the search for the strictest confinement that works on this machine.
+//! The owner's handle to a job process, and detection of the strictest confinement that works on
+//! this machine.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -27,33 +28,37 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::{JobEvent, JobOrder, JobSetup, LARGE, PIPE, UNFIT};
+use super::{EXIT_UNFIT, JobEvent, JobOrder, JobSetup, LOCAL_FRAME_LIMITS, PIPE_CAPACITY};
 use crate::confine::Confinement;
 
 /// The maximum time for a job process to start.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum time for the processes of a job to end once they are killed.
+/// How long to wait for a job's processes to exit after they are killed.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
-/// The maximum time for a job process to answer a question.
+/// How long to wait for a job process to reply to a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the running tests have printed last. The pool of a job process numbers each case as its lease.
+/// The tail of each running test's output. In a job process's pool, a case's ID is its lease's
+/// number.
 type LeaseOutputs = Vec<(CaseId, Vec<u8>)>;
 
-/// Where the events of a job process go.
+/// The callbacks that receive a job process's events.
 pub struct JobOwner {
-    /// Gets the events of an executor: `Ready` once tests can run, those of the leases, and at last `Lost` or `Died`.
+    /// Receives executor events: `Ready` once tests can run, then lease events, and finally `Lost`
+    /// or `Died`.
     pub events: Box<dyn Fn(ExecutorEventKind)>,
-    /// Gets the reason why an engine has failed its trial.
+    /// Called with the reason if an engine fails its smoke test.
     pub smoke_test_failed: Box<dyn Fn(String)>,
-    /// Gets the number and the case of each lease that [`JobProcess::reclaim`] brings back, the last one first.
+    /// Called with the ID and case of each lease returned by [`JobProcess::reclaim`], in reverse
+    /// order.
     pub reclaimed: Box<dyn Fn(u64, TestCase)>,
-    /// Shows what tests print, if [`JobSetup::viewed`] is set.
+    /// Displays test output live, if [`JobSetup::viewed`] is set.
     pub viewer: Option<Arc<dyn OutputViewer>>,
 }
 
 impl JobOwner {
-    /// Returns an owner without a viewer, for which a failed trial is the loss of the executor.
+    /// Returns an owner with no viewer, which treats a failed smoke test as the loss of the
+    /// executor.
     pub fn new(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
         let lose = events.clone();
         let smoke_test_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
@@ -66,14 +71,14 @@ impl JobOwner {
     }
 }
 
-/// Why a job process has not done what it was started for.
+/// Why a job process failed.
 #[derive(Debug, thiserror::Error)]
 pub enum JobProcessError {
-    /// The system refuses to start the process.
+    /// The process could not be spawned.
     #[error("cannot start a job process: {0}")]
     Start(#[source] io::Error),
-    /// The process has not become ready in time.
-    #[error("cannot start a job process: it does not answer")]
+    /// The process did not become ready in time.
+    #[error("cannot start a job process: it did not respond")]
     Silent,
     /// The process or its command has failed, for this reason.
     #[error("{0}")]
@@ -86,26 +91,26 @@ pub enum JobProcessError {
 /// A running job process. Dropping it ends the job.
 pub struct JobProcess {
     shared: Rc<JobChannel>,
-    /// The task that holds the pipe for orders.
+    /// The task that owns the order pipe.
     writer: AbortHandle,
     /// Closed when the supervisor has exited.
     ended: watch::Receiver<()>,
 }
 
-/// What the handle shares with the tasks on the pipes.
+/// The state shared between the handle and the pipe tasks.
 struct JobChannel {
     owner: JobOwner,
-    /// The orders that are not written yet.
+    /// Encoded orders waiting to be written.
     orders: RefCell<BytesMut>,
-    ordered: Notify,
+    orders_queued: Notify,
     /// The leases without a result, and whether their start was reported.
     open: RefCell<BTreeMap<u64, (TestCase, bool)>>,
-    asking: RefCell<Option<oneshot::Sender<LeaseOutputs>>>,
+    pending_reply: RefCell<Option<oneshot::Sender<LeaseOutputs>>>,
 }
 
 impl JobProcess {
-    /// Starts a job process. `command` must start a process that calls [`main`](super::main()). Must be called in an actix
-    /// `System`. Leases may follow at once.
+    /// Starts a job process. `command` must start a process that calls [`main`](super::main()).
+    /// Must be called in an actix `System`. Leases may be submitted immediately.
     ///
     /// # Errors
     /// The process cannot be started. Later failures are reported as `Lost`.
@@ -116,9 +121,9 @@ impl JobProcess {
         let shared = Rc::new(JobChannel {
             owner,
             orders: RefCell::default(),
-            ordered: Notify::new(),
+            orders_queued: Notify::new(),
             open: RefCell::default(),
-            asking: RefCell::default(),
+            pending_reply: RefCell::default(),
         });
         // The supervisor reads the first copy from the pipe, and the job process the second.
         shared.send(setup)?;
@@ -126,9 +131,9 @@ impl JobProcess {
         let (orders, stdin) = pipe::pipe()?;
         let (stdout, events) = pipe::pipe()?;
         let (stderr, errors) = pipe::pipe()?;
-        // Nothing of the owner may reach the tests: neither its variables nor its working directory.
+        // Neither the owner's environment nor its working directory may leak to the tests.
         let mut command = Command::new(program);
-        // Without /proc, the supervisor finds its program by this word.
+        // Without /proc, the supervisor locates its executable through `argv[0]`.
         if Path::new(program).starts_with("/proc") {
             command.arg0("flotilla");
         }
@@ -149,8 +154,8 @@ impl JobProcess {
         };
         let codec = setup.event_codec();
         let credit = LocalPool::credit(setup.jobs);
-        // This task outlives the handle. Whichever ends first, the events or the supervisor, it aborts the writer. That
-        // closes the pipe for orders, which ends the rest of the job.
+        // This task outlives the handle. As soon as the event stream ends or the supervisor exits,
+        // it aborts the writer. That closes the order pipe, which shuts down the rest of the job.
         actix_rt::spawn(async move {
             let read = async {
                 let read = shared.read_events(events, codec, credit).await;
@@ -158,17 +163,18 @@ impl JobProcess {
                 read
             };
             let closer = writer.clone();
-            // If the supervisor is killed, the job must not go on without limits.
+            // If the supervisor is killed, the job must not keep running without limits.
             let exit = actix_rt::task::spawn_blocking(move || {
                 supervisor.wait().inspect(|_| closer.abort())
             });
-            let (read, said, exit) = tokio::join!(read, last_words(errors), exit);
-            let reason = said.unwrap_or_else(|| match read {
-                Ok(()) => "the job process has ended".to_owned(),
+            let (read, stderr, exit) = tokio::join!(read, read_stderr(errors), exit);
+            let reason = stderr.unwrap_or_else(|| match read {
+                Ok(()) => "the job process exited".to_owned(),
                 Err(error) => format!("cannot read from the job process: {error}"),
             });
-            // A death counts against the tests that were running. An end that no test can have caused is no death.
-            let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(UNFIT.into()));
+            // The running tests are blamed when a job process dies, so only report
+            // `Death::JobProcess` if a test could have caused it.
+            let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(EXIT_UNFIT.into()));
             let has_tests = !shared.open.borrow().is_empty();
             let death = (has_tests && !unfit).then_some(Death::JobProcess);
             (shared.owner.events)(ExecutorEventKind::end(death, reason));
@@ -177,7 +183,8 @@ impl JobProcess {
         Ok(process)
     }
 
-    /// Runs a test; if it is urgent, before those that wait. The caller limits the number of waiting leases.
+    /// Runs a test, ahead of the queued ones if it is urgent. The caller must bound the number of
+    /// queued leases.
     pub fn run(&self, lease: RemoteLease, urgent: bool) {
         let id = lease.lease;
         let order = JobOrder::Run {
@@ -185,7 +192,7 @@ impl JobProcess {
             urgent,
         };
         let sent = self.shared.send(&order);
-        // The case is taken back out of the order, which spares a copy for each test.
+        // Move the case back out of the order to avoid cloning it for every test.
         if let JobOrder::Run { lease, .. } = order {
             self.shared
                 .open
@@ -199,32 +206,34 @@ impl JobProcess {
         }
     }
 
-    /// Ends these leases: waiting ones are not begun, and running tests are ended.
+    /// Withdraws these leases: queued ones never start, and running ones are stopped.
     pub fn withdraw(&self, leases: Vec<u64>) {
         self.order(&JobOrder::Withdraw(leases));
     }
 
-    /// Takes back the leases that wait for a thread, see [`JobOwner::reclaimed`]. Running tests go on.
+    /// Reclaims the leases that are waiting for a thread; see [`JobOwner::reclaimed`]. Running
+    /// tests continue.
     pub fn reclaim(&self) {
         self.order(&JobOrder::Reclaim);
     }
 
-    /// Ends all running tests, by SIGKILL or by SIGTERM first; no more are begun.
+    /// Stops all running tests and prevents new ones from starting. Sends SIGKILL if `kill` is set,
+    /// and SIGTERM first otherwise.
     pub fn stop(&self, kill: bool) {
         self.order(&JobOrder::Stop { kill });
     }
 
-    /// Stops all running tests and their clocks until [`resume`](Self::resume).
+    /// Suspends all running tests and their timeouts until [`resume`](Self::resume).
     pub async fn pause(&self) {
         self.ask(&JobOrder::Pause).await;
     }
 
-    /// Ends a pause.
+    /// Resumes the suspended tests.
     pub fn resume(&self) {
         self.order(&JobOrder::Resume);
     }
 
-    /// Returns the last part of what each running test has printed.
+    /// Returns the tail of each running test's output.
     pub async fn outputs(&self) -> Vec<(LeaseId, Vec<u8>)> {
         let outputs = self.ask(&JobOrder::ShowOutputs).await;
         outputs
@@ -233,7 +242,7 @@ impl JobProcess {
             .collect()
     }
 
-    /// Kills every process of the job and waits for their end, for some seconds if one does not die.
+    /// Kills all of the job's processes and waits for them to exit, giving up after a few seconds.
     pub async fn end(&self) {
         self.writer.abort();
         if timeout(END_TIMEOUT, self.ended.clone().changed())
@@ -241,19 +250,19 @@ impl JobProcess {
             .is_err()
         {
             log::warn!(
-                "some processes of tests do not exit; their supervisor keeps trying to kill them"
+                "some test processes have not exited; their supervisor is still trying to kill them"
             );
         }
     }
 
     fn order(&self, order: &JobOrder) {
-        // Only a case can be too large.
+        // Only an order that contains a case can be too large to encode.
         let _ = self.shared.send(order);
     }
 
     async fn ask(&self, order: &JobOrder) -> LeaseOutputs {
-        let (asking, answer) = oneshot::channel();
-        self.shared.asking.replace(Some(asking));
+        let (pending_reply, answer) = oneshot::channel();
+        self.shared.pending_reply.replace(Some(pending_reply));
         self.order(order);
         let Ok(Ok(outputs)) = timeout(ANSWER_TIMEOUT, answer).await else {
             log::debug!("the job process has not answered {order:?}");
@@ -271,15 +280,15 @@ impl Drop for JobProcess {
 
 impl JobChannel {
     fn send(&self, frame: &impl Serialize) -> io::Result<()> {
-        self.ordered.notify_one();
-        Codec::new(LARGE)
+        self.orders_queued.notify_one();
+        Codec::new(LOCAL_FRAME_LIMITS)
             .encode(frame, &mut self.orders.borrow_mut())
             .map_err(io::Error::other)
     }
 
     async fn write_orders(self: Rc<Self>, mut pipe: pipe::Sender) -> io::Result<()> {
         loop {
-            self.ordered.notified().await;
+            self.orders_queued.notified().await;
             pipe.write_all(&self.orders.take()).await?;
         }
     }
@@ -296,14 +305,15 @@ impl JobChannel {
             while let Some(event) = codec.decode(&mut frames).map_err(io::Error::other)? {
                 self.handle(event, &mut ready);
             }
-            frames.reserve(PIPE);
+            frames.reserve(PIPE_CAPACITY);
             if pipe.read_buf(&mut frames).await? == 0 {
                 return Ok(());
             }
         }
     }
 
-    /// Passes an event on. Repeated ones are dropped, so that a job process cannot fill its owner's mailbox.
+    /// Forwards an event. Duplicate `Ready` and lease events are dropped, so that a job process
+    /// cannot flood its owner's mailbox with them.
     fn handle(&self, event: JobEvent, ready: &mut Option<ExecutorEventKind>) {
         let JobOwner {
             events,
@@ -339,7 +349,7 @@ impl JobChannel {
                 }
                 self.finish(lease, *ending);
             }
-            JobEvent::SelectionSnapshot(leases) => {
+            JobEvent::Reclaimed(leases) => {
                 for lease in leases.into_iter().rev() {
                     if let Entry::Occupied(open) = self.open.borrow_mut().entry(lease)
                         && let (_, false) = open.get()
@@ -355,8 +365,8 @@ impl JobChannel {
             JobEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
             JobEvent::SmokeTestFailed(reason) => smoke_test_failed(reason),
             JobEvent::Answer(outputs) => {
-                if let Some(asking) = self.asking.take() {
-                    let _ = asking.send(outputs);
+                if let Some(pending_reply) = self.pending_reply.take() {
+                    let _ = pending_reply.send(outputs);
                 }
             }
         }
@@ -374,32 +384,34 @@ impl JobChannel {
     }
 }
 
-/// Returns the start of what supervisor and job process write to standard error, if anything.
-async fn last_words(pipe: pipe::Receiver) -> Option<String> {
-    let mut words = Vec::new();
-    let _ = pipe.take(LONG as u64).read_to_end(&mut words).await;
-    (!words.is_empty()).then(|| untrusted_lines(words.trim_ascii(), LONG))
+/// Returns the beginning of what the supervisor and job process write to standard error, if
+/// anything.
+async fn read_stderr(pipe: pipe::Receiver) -> Option<String> {
+    let mut stderr = Vec::new();
+    let _ = pipe.take(LONG as u64).read_to_end(&mut stderr).await;
+    (!stderr.is_empty()).then(|| untrusted_lines(stderr.trim_ascii(), LONG))
 }
 
 /// The strictest confinement that works on this machine.
 #[derive(Clone, Debug)]
 pub struct BestConfinement {
-    /// The confinement, with the extent that was reached.
+    /// The confinement, with the extent that was achieved.
     pub confinement: Confinement,
-    /// If that is not full: what it lacks and why, for users.
+    /// If the confinement is not full, a user-facing explanation of what is missing and why.
     pub warning: Option<String>,
 }
 
-/// Returns the strictest confinement that works, at least to the extent of `least`. `command` starts a job process. Takes
-/// a few milliseconds.
+/// Returns the strictest confinement that works, which must be at least as strict as `least`.
+/// `command` starts a job process. Takes a few milliseconds.
 ///
 /// # Errors
-/// Why not even that works; the text begins with "cannot".
+/// Fails if even `least` does not work. The message begins with "cannot".
 pub async fn detect(
     command: &[OsString],
     least: Confinement,
 ) -> Result<BestConfinement, JobProcessError> {
-    // Only trying can tell: a security module may allow a namespace and forbid the mounts in it.
+    // The only way to know is to try: a security module may allow a namespace but forbid mounts
+    // inside it.
     let least_extent = least.extent;
     let mut setup = JobSetup::bare(least);
     let mut last_error = JobProcessError::Silent;

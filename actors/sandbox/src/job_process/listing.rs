@@ -12,11 +12,12 @@ use super::JobSetup;
 use super::handle::{JobProcessError, ReadyJob};
 use crate::confine::Confinement;
 
-/// Runs a command as the only test of a job process, in the root and with the environment of `launcher`. `job_process`
-/// starts that process, with this `confinement`. Must not be called in an actix `System`.
+/// Runs a command as the only test of a job process, using the root and environment of `launcher`.
+/// `job_process` is the command that starts that process, and `confinement` is applied to it. Must
+/// not be called in an actix `System`.
 ///
 /// # Errors
-/// Why the command could not be confined or started.
+/// Fails if the command could not be confined or started.
 pub fn list_confined(
     job_process: &[OsString],
     confinement: Confinement,
@@ -41,7 +42,7 @@ pub fn list_confined(
 }
 
 fn test_case(command: &ListCommand, root: &Path) -> Option<TestCase> {
-    // The root's path need not be UTF-8.
+    // The root's path need not be UTF-8, so pass paths below it as relative paths.
     let arg = |word: &OsStr| match Path::new(word).strip_prefix(root) {
         Ok(inside) => Arg::Path(inside.to_string_lossy().into_owned()),
         Err(_) => Arg::Text(word.to_string_lossy().into_owned()),
@@ -80,7 +81,7 @@ async fn run_alone(
             Some(ExecutorEventKind::Lost { reason } | ExecutorEventKind::Died { reason, .. }) => {
                 break Err(reason);
             }
-            None => break Err("the job process has ended".into()),
+            None => break Err("the job process exited".into()),
             Some(_) => {}
         }
     };

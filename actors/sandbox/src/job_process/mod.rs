@@ -1,4 +1,5 @@
-//! A pool in a confined process of its own: one for each job of a client, and for `runner --sandbox`.
+//! Runs a pool in a separate, confined process. There is one for each client job, and one for
+//! `runner --sandbox`.
 //!
 //! ```text
 //!  peerd or runner           supervisor           job process                   tests
@@ -8,13 +9,16 @@
 //!     └───────────────── JobOrder (stdin) ────────────┘
 //! ```
 //!
-//! There are two processes because only a child can be init of a new PID namespace. That leaves the supervisor outside
-//! the confinement, where tests cannot reach it. Both write the reason for an early end to standard error.
+//! There are two processes because only a child can be init of a new PID namespace. This also
+//! leaves the supervisor outside the confinement, where tests cannot reach it. If either exits
+//! early, it writes the reason to standard error.
 //!
-//! Invariants: the job ends when the pipe for orders is closed, also by the death of its owner. When the supervisor has
-//! exited, no process of the job is left. The owner opens no file that a test case names, and does not trust events.
+//! Invariants: the job ends when the order pipe is closed, including when its owner dies. Once the
+//! supervisor has exited, none of the job's processes remain. The owner never opens a file named by
+//! a test case, and does not trust events.
 //!
-//! This file has the frames between a job process and its owner. Both are the same program, so these have no version.
+//! This file defines the frames exchanged between a job process and its owner. Both are the same
+//! program, so the format is unversioned.
 
 mod handle;
 mod listing;
@@ -46,30 +50,32 @@ use crate::confine::Confinement;
 use crate::limits::{Cgroup, JobLimits};
 
 /// The capacity of a pipe in bytes.
-const PIPE: usize = 64 << 10;
-/// The size limits of frames that no other machine has a say in.
-const LARGE: Limits = Limits {
+const PIPE_CAPACITY: usize = 64 << 10;
+/// The size limits for frames whose content no other machine controls.
+const LOCAL_FRAME_LIMITS: Limits = Limits {
     wire: 1 << 30,
     body: 1 << 30,
 };
 
-/// The supervisor's exit code if the job cannot go on whichever tests run. After any other end, a new job may succeed.
-const UNFIT: u8 = 3;
+/// The supervisor's exit code if the job cannot continue regardless of which tests run. After any
+/// other exit, a new job may succeed.
+const EXIT_UNFIT: u8 = 3;
 
-/// Everything that a job process needs before its first lease. Paths are absolute, and need not be UTF-8.
+/// Everything that a job process needs before its first lease. Paths are absolute, and need not be
+/// UTF-8.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct JobSetup {
-    /// The job's identity.
+    /// The job's ID.
     pub run: RunId,
     /// What tests may access.
     pub confinement: Confinement,
-    /// How much they may use; `None` for this machine's own tests.
+    /// The tests' resource limits; `None` for tests of a local run.
     pub limits: Option<JobLimits>,
     /// The number of tests that run at a time.
     pub jobs: NonZeroUsize,
     /// The directory that commands run in.
     pub root: OsString,
-    /// The directory of files that are put together for tests.
+    /// The directory for files generated for tests.
     pub scratch: OsString,
     /// The whole environment of the tests.
     pub env: Vec<(OsString, OsString)>,
@@ -77,18 +83,18 @@ pub struct JobSetup {
     pub builtin: Vec<OsString>,
     /// How the tests are executed.
     pub exec: ExecSettings,
-    /// Whether to pass on what tests print at once.
+    /// Whether to forward test output live.
     pub viewed: bool,
-    /// The paths of the client, if the tests are those of another machine.
+    /// The client's paths, if the tests come from another machine.
     pub client: Option<ClientPaths>,
     /// Commands that must run before the job is ready. Each program is relative to the root.
     pub probes: Vec<Vec<String>>,
-    /// What the engines that are scripts must answer before that.
+    /// The fingerprints that script-based engines must match before the job is ready.
     pub fingerprints: Vec<flotilla_messages::packet::EngineFingerprint>,
 }
 
 impl JobSetup {
-    /// Returns the setup of a job with one slot and nothing else.
+    /// Returns a minimal setup with one slot.
     pub fn bare(confinement: Confinement) -> Self {
         Self {
             run: RunId::random(),
@@ -107,7 +113,8 @@ impl JobSetup {
         }
     }
 
-    /// Returns the setup of a job process for this machine's own commands. The directory `tmp` is their HOME and TMPDIR.
+    /// Returns the setup of a job process for local commands. The directory `tmp` is their HOME and
+    /// TMPDIR.
     pub fn for_sandbox(mut confinement: Confinement, launcher: &Launcher, tmp: &Path) -> Self {
         confinement.write.push(tmp.into());
         let mut env = launcher.env().to_vec();
@@ -120,17 +127,18 @@ impl JobSetup {
         }
     }
 
-    /// Returns the job's cgroup, if it gets one.
+    /// Returns the job's cgroup, if it has one.
     fn cgroup(&self) -> Option<Cgroup> {
         Some(self.limits.as_ref()?.cgroups.as_ref()?.for_job(&self.run))
     }
 
-    /// Returns the codec for events. A result for a client has to fit into a frame of its link anyway.
+    /// Returns the codec for events. A client's results use the link's frame limits, since they
+    /// must fit there anyway.
     fn event_codec(&self) -> Codec {
         Codec::new(if self.client.is_some() {
             Limits::ESTABLISHED
         } else {
-            LARGE
+            LOCAL_FRAME_LIMITS
         })
     }
 }
@@ -138,57 +146,58 @@ impl JobSetup {
 /// A frame to the job process, after its setup.
 #[derive(Debug, Serialize, Deserialize)]
 enum JobOrder {
-    /// Run a test; if it is urgent, before those that wait.
+    /// Run a test, ahead of the queued ones if it is urgent.
     Run {
         lease: Box<RemoteLease>,
         urgent: bool,
     },
     Withdraw(Vec<u64>),
-    /// Give back the leases that wait for a thread.
+    /// Return the leases that are waiting for a thread.
     Reclaim,
-    /// End all tests, and start no more.
+    /// Stop all tests, and start no more.
     Stop {
         kill: bool,
     },
-    /// Stop the tests and their clocks.
+    /// Suspend the tests and their timeouts.
     Pause,
     Resume,
     /// Send what the running tests have printed.
     ShowOutputs,
 }
 
-/// A frame from the job process. Numbers are those of leases.
+/// A frame from the job process. The numbers are lease IDs.
 #[derive(Debug, Serialize, Deserialize)]
 enum JobEvent {
     /// The job process is confined, and the probes have succeeded.
     Ready,
     Started(u64),
-    /// `started` is the field of the output that is not serialized with it.
+    /// `started` is sent separately because the output's field of that name is not serialized.
     Finished {
         lease: u64,
         ending: Box<RemoteEnding>,
         started: Option<SystemTime>,
     },
-    /// The answer to `Reclaim`. These leases get no result.
-    SelectionSnapshot(Vec<u64>),
-    /// This event and the next two are calls of the owner's viewer.
+    /// The reply to `Reclaim`. No results will be sent for these leases.
+    Reclaimed(Vec<u64>),
+    /// This event and the next two are forwarded to the owner's viewer.
     OutputStarts(TestName),
     Printed(PrintedTo, ByteBuf),
     OutputEnds,
     /// An engine cannot run any test, for this reason.
     SmokeTestFailed(String),
-    /// The answer to `ShowOutputs`, and without outputs to `Pause`.
+    /// The reply to `ShowOutputs`, or (with no outputs) to `Pause`.
     Answer(Vec<(CaseId, Vec<u8>)>),
 }
 
-/// Reads one frame of the owner, and not a byte more: two processes read from the pipe, one after the other.
+/// Reads exactly one frame from the owner, without buffering, because two processes read from the
+/// pipe in succession.
 fn read_frame<T: DeserializeOwned>(mut pipe: impl Read) -> io::Result<T> {
     let mut length = [0; 4];
     pipe.read_exact(&mut length)?;
     let mut frame = length.to_vec();
     pipe.take(u32::from_be_bytes(length).into())
         .read_to_end(&mut frame)?;
-    let decoded = Codec::new(LARGE)
+    let decoded = Codec::new(LOCAL_FRAME_LIMITS)
         .decode(&mut BytesMut::from(&frame[..]))
         .map_err(io::Error::other)?;
     decoded.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())

@@ -14,20 +14,21 @@ use signal_hook::consts::{SIGILL, SIGSYS};
 
 use super::JobSetup;
 
-/// The lease in the marker of the probe's processes. No well-behaved client uses this number.
-const PROBE: LeaseId = LeaseId(u64::MAX);
-/// The maximum time for all probes together.
-const PROBE_TIME: Duration = Duration::from_secs(60);
-/// The maximum time for each fingerprint: three times what it had on the client.
-const FINGERPRINT_TIME: Duration = Duration::from_secs(15);
-/// The exit codes of a probe that did not find all it needs.
-const MISSING: [i32; 2] = [126, 127];
-/// Part of the dynamic loader's message, with exit code 1, when a library lacks a version.
-const UNDEFINED: &str = " not found (required by ";
-/// The maximum number of bytes kept of each stream of a probe, which are reported if the probe fails.
-const PROBE_OUTPUT: usize = 500;
+/// The lease ID in the process marker of probes. No well-behaved client uses this number.
+const PROBE_LEASE: LeaseId = LeaseId(u64::MAX);
+/// The timeout for all probes combined.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The timeout for each fingerprint: three times the client's.
+const FINGERPRINT_TIMEOUT: Duration = Duration::from_secs(15);
+/// The exit codes which indicate that a probe's program or one of its dependencies is missing.
+const MISSING_EXIT_CODES: [i32; 2] = [126, 127];
+/// Part of the message that the dynamic loader prints, with exit code 1, when a library lacks a
+/// required version.
+const MISSING_VERSION_MESSAGE: &str = " not found (required by ";
+/// The maximum bytes captured per stream from a probe, for reporting if the probe fails.
+const MAX_PROBE_OUTPUT: usize = 500;
 
-/// Why this machine cannot run a client's engine, with the paths that the client knows.
+/// Why this machine cannot run a client's engine. Messages use the client's paths.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProbeError {
     #[error("the engine does not work here: {0}")]
@@ -36,16 +37,16 @@ pub(super) enum ProbeError {
     Differs(String),
 }
 
-/// Runs the job's probes and compares its fingerprints, until one fails.
+/// Runs the job's probes and compares its fingerprints, stopping at the first failure.
 pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     let launcher = Launcher::new(ReadRoot::new(&setup.root), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
-    let marker = setup.run.value(PROBE);
+    let marker = setup.run.value(PROBE_LEASE);
     let begun = Instant::now();
     for probe in &setup.probes {
         let argv = resolve_command(launcher.root(), probe);
-        let timeout = PROBE_TIME.saturating_sub(begun.elapsed());
-        let failure = match output(&launcher, &argv, &marker, timeout, PROBE_OUTPUT) {
+        let timeout = PROBE_TIMEOUT.saturating_sub(begun.elapsed());
+        let failure = match output(&launcher, &argv, &marker, timeout, MAX_PROBE_OUTPUT) {
             Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
             Err(error) => Some(error.to_string()),
         };
@@ -55,8 +56,8 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     }
     for fingerprint in &setup.fingerprints {
         let argv = resolve_command(launcher.root(), &fingerprint.argv);
-        let timeout = FINGERPRINT_TIME;
-        // Paths may be longer here than on the client.
+        let timeout = FINGERPRINT_TIMEOUT;
+        // Paths in the output may be longer here than on the client, so capture twice as much.
         let output = output(
             &launcher,
             &argv,
@@ -67,7 +68,7 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
         .map_err(|error| ProbeError::Fails(client.rewrite_text(error.to_string())))?;
         if output.timed_out {
             let why = format!(
-                "{} does not end in {} s",
+                "{} timed out after {} s",
                 fingerprint.argv.join(" "),
                 timeout.as_secs()
             );
@@ -105,14 +106,14 @@ fn output(
     Ok(ended.output)
 }
 
-/// Returns why the output of a probe shows that its engine does not work, if it shows that. The engine must
-/// start and end by itself. Its exit code does not matter, except for the codes by which loaders and shells report that
-/// something is missing (POSIX.1-2024, 2.8.2; ld.so).
+/// Returns the reason if a probe's output shows that its engine does not work. The engine must
+/// start and exit by itself. Its exit code is ignored, except for the codes that loaders and shells
+/// use to report something missing (POSIX.1-2024, 2.8.2; ld.so).
 pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
     let words = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let words = words.iter().find(|words| !words.is_empty());
-    let loads = !words.is_some_and(|words| words.contains(UNDEFINED));
-    if matches!(output.exit, Exit::Code(code) if !MISSING.contains(&code))
+    let loads = !words.is_some_and(|words| words.contains(MISSING_VERSION_MESSAGE));
+    if matches!(output.exit, Exit::Code(code) if !MISSING_EXIT_CODES.contains(&code))
         && !output.timed_out
         && loads
     {
@@ -125,7 +126,10 @@ pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
         Exit::Signal(SIGSYS) => " (SIGSYS: confined tests cannot be 32-bit programs)",
         _ => "",
     };
-    Some(format!("{command} ended with {}{hint}{words}", output.exit))
+    Some(format!(
+        "{command} {}{hint}{words}",
+        output.exit.verb_phrase()
+    ))
 }
 
 #[cfg(test)]
@@ -139,7 +143,8 @@ mod tests {
     use super::*;
     use crate::confine::Confinement;
 
-    /// Returns the result of a probe with this script as the engine. The script includes its `#!` line.
+    /// Returns the result of a probe with this script as the engine. The script includes its `#!`
+    /// line.
     fn probed(script: &str) -> Result<(), String> {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().canonicalize().unwrap();

@@ -1,4 +1,4 @@
-//! The job process at work: passes orders to the pool, and the pool's events to the owner.
+//! The job process's main loop: relays orders to the pool, and the pool's events to the owner.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -21,14 +21,16 @@ use flotilla_os::files::DiskSpace;
 use flotilla_os::process::{Launcher, Orphans};
 use tokio::sync::Notify;
 
-use super::{JobEvent, JobOrder, JobSetup, PIPE, read_frame};
-use crate::limits::Excess;
+use super::{JobEvent, JobOrder, JobSetup, PIPE_CAPACITY, read_frame};
+use crate::limits::LimitExceeded;
 
-/// The size of the largest file of a client that is read, in MiB: expected output, or a part of a generated file.
+/// The maximum size in MiB of a client file that is read: expected output, or part of a generated
+/// file.
 const MAX_CLIENT_FILE_MIB: u64 = 16;
-/// How long an event may wait for others. Waking the owner for each one would slow short tests down.
+/// How long an event may wait to be batched with others. Waking the owner for each one would slow
+/// down short tests.
 const BATCH_TIME: Duration = Duration::from_millis(10);
-/// The maximum time for killed tests to end.
+/// How long to wait for killed tests to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the pool until the owner closes `orders`.
@@ -56,7 +58,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
     }
     let root = match setup.client {
         Some(_) => ReadRoot::restricted(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
-        // The sandbox hides what a link may not lead to.
+        // The sandbox already hides everything that a symlink must not reach.
         None => ReadRoot::new(setup.root),
     };
     let pool_setup = Setup {
@@ -72,14 +74,14 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         isolates_serial: false,
         review,
         smoke_test_failed: Arc::new(move |reason| {
-            for_smoke_tests.send(&JobEvent::SmokeTestFailed(reason))
+            for_smoke_tests.send(&JobEvent::SmokeTestFailed(reason));
         }),
         viewer: setup
             .viewed
             .then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
     };
     actix_rt::System::new().block_on(async {
-        actix_rt::spawn(Arc::clone(&outbox).flush_in_time());
+        actix_rt::spawn(Arc::clone(&outbox).flush_after_delay());
         let for_pool = Arc::clone(&outbox);
         let pool = PoolThreads::start(
             ExecutorId(0),
@@ -87,34 +89,35 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
             pool_setup,
             Arc::new(move |event| for_pool.report(event)),
         )?;
-        actix_rt::task::spawn_blocking(move || follow_orders(orders, &pool, &outbox))
+        actix_rt::task::spawn_blocking(move || execute_orders(orders, &pool, &outbox))
             .await
             .map_err(io::Error::other)
     })
 }
 
-/// Takes back an unexpected outcome if the disk is full. The supervisor ends such a job too, but not at once.
+/// Replaces an unexpected result with an executor error if the disk is full. The supervisor also
+/// terminates such a job, but not immediately.
 fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
     if result.as_expected() == Some(false)
         && let Some(disk) = DiskSpace::measure(dir, keep_free)
         && disk.free < disk.floor.max(1)
     {
         *result = LeaseResult::ExecutorError {
-            reason: Excess::FreeDisk(disk.floor.max(1)).to_string(),
+            reason: LimitExceeded::FreeDisk(disk.floor.max(1)).to_string(),
         };
     }
 }
 
-/// Carries out orders until there are no more. Blocks.
-fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
+/// Executes orders until the pipe closes. Blocks.
+fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     outbox.send(&JobEvent::Ready);
     let control = pool.control();
-    let mut orders = BufReader::with_capacity(PIPE, orders);
+    let mut orders = BufReader::with_capacity(PIPE_CAPACITY, orders);
     // The tests stay paused until these guards are dropped.
     let mut paused = Vec::new();
     let mut batch = Vec::new();
     while let Ok(order) = read_frame(&mut orders) {
-        // Any other order may be about the leases before it, so the pool gets those first.
+        // Any other order may refer to earlier leases, so submit those to the pool first.
         if !matches!(order, JobOrder::Run { .. }) {
             pool.run(std::mem::take(&mut batch));
         }
@@ -133,7 +136,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                     urgent,
                     alone: false,
                 });
-                // Leases that came together wake the pool once.
+                // Batch the leases that arrived together, so that the pool is woken only once.
                 if orders.buffer().is_empty() {
                     pool.run(std::mem::take(&mut batch));
                 }
@@ -146,7 +149,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
                 for lease in &leases {
                     outbox.state().open.remove(lease);
                 }
-                outbox.send(&JobEvent::SelectionSnapshot(leases));
+                outbox.send(&JobEvent::Reclaimed(leases));
             }
             JobOrder::Stop { kill } => control.stop(kill),
             JobOrder::Pause => {
@@ -165,13 +168,13 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     control.end_persistent_processes();
 }
 
-/// The pipe to the owner, for all threads.
+/// The pipe to the owner, shared by all threads.
 #[derive(Debug)]
 struct Outbox {
     state: Mutex<OutboxState>,
     /// The number of the pool's threads.
     jobs: usize,
-    /// Notified when a batch begins.
+    /// Notified when a new batch is started.
     unsent: Notify,
 }
 
@@ -179,10 +182,10 @@ struct Outbox {
 struct OutboxState {
     pipe: File,
     codec: Codec,
-    /// The events that are not written yet, and how many of them are results.
+    /// The encoded events waiting to be written, and how many of them are results.
     frames: BytesMut,
     results: usize,
-    /// The leases without a result, and whether their output is wanted even if the outcome is as expected.
+    /// The unanswered leases, and whether to keep their output even if the result is expected.
     open: BTreeMap<u64, bool>,
 }
 
@@ -197,14 +200,14 @@ impl Outbox {
         let is_first = state.frames.is_empty();
         match event.kind {
             ExecutorEventKind::Started { lease, .. } => {
-                // Only a result can be too large for a frame.
+                // Cannot fail: only a result can be too large for a frame.
                 let _ = state.push(&JobEvent::Started(lease.0));
             }
             ExecutorEventKind::Finished { lease, ending } => state.push_result(lease.0, ending),
             _ => return,
         }
-        // The owner sends a new lease for each result, which must arrive before the pool's queue is empty. So the batch
-        // goes out as soon as it has as many results as leases are still waiting.
+        // The owner sends a new lease for each result, and it must arrive before the pool's queue
+        // runs dry. So flush as soon as the batch has as many results as there are queued leases.
         if state.results >= state.open.len().saturating_sub(self.jobs) {
             state.flush();
         } else if is_first {
@@ -212,7 +215,7 @@ impl Outbox {
         }
     }
 
-    async fn flush_in_time(self: Arc<Self>) {
+    async fn flush_after_delay(self: Arc<Self>) {
         loop {
             self.unsent.notified().await;
             actix_rt::time::sleep(BATCH_TIME).await;
@@ -220,7 +223,7 @@ impl Outbox {
         }
     }
 
-    /// Sends a small event at once.
+    /// Sends a small event immediately.
     fn send(&self, event: &JobEvent) {
         let mut state = self.state();
         let _ = state.push(event);
@@ -258,7 +261,8 @@ impl OutboxState {
     }
 
     fn flush(&mut self) {
-        // If the owner is gone, the orders end too.
+        // A failure means that the owner is gone. The order pipe then closes too, which ends the
+        // job.
         let _ = self.pipe.write_all(&self.frames);
         self.frames.clear();
         self.results = 0;

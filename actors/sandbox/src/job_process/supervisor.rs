@@ -1,4 +1,5 @@
-//! The start of a job: the supervisor starts the job process, checks the job's limits, and ends all of its processes.
+//! A job's entry point. The supervisor spawns the job process, enforces the job's limits, and
+//! finally kills all of its processes.
 
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -19,18 +20,19 @@ use rustix::process::{
 };
 
 use super::probes::{self, ProbeError};
-use super::{JobSetup, UNFIT, read_frame, relay};
+use super::{EXIT_UNFIT, JobSetup, read_frame, relay};
 use crate::confine::{ConfineError, Doing, Layer};
-use crate::limits::{Excess, JobLimits, LimitWatch};
+use crate::limits::{JobLimits, LimitExceeded, LimitWatch};
 
-/// The last word of the job process's command line.
-const INSIDE: &str = "inside";
-/// The supervisor's name for `ps`. `killall peerd` must not kill it too.
+/// The last argument of the job process's command line.
+const JOB_PROCESS_ARG: &str = "inside";
+/// The supervisor's name for `ps`. It differs from the owner's, so that `killall peerd` leaves the
+/// supervisor alive to clean up.
 const SUPERVISOR_NAME: &std::ffi::CStr = c"flotilla-super";
 /// The name of the job process for `ps`.
 const JOB_NAME: &std::ffi::CStr = c"flotilla-job";
 
-/// Why a job ended before its owner ended it.
+/// Why a job terminated before its owner closed it.
 #[derive(Debug, thiserror::Error)]
 enum JobError {
     #[error(transparent)]
@@ -38,7 +40,7 @@ enum JobError {
     #[error(transparent)]
     Probe(#[from] ProbeError),
     #[error(transparent)]
-    Limit(#[from] Excess),
+    Limit(#[from] LimitExceeded),
     #[error("the job process was killed ({0})")]
     Killed(ExitStatus),
     #[error("the job process was stopped by a signal")]
@@ -46,22 +48,24 @@ enum JobError {
 }
 
 impl JobError {
-    /// Returns [`UNFIT`] unless a single test can have caused this.
+    /// Returns [`EXIT_UNFIT`] unless a single test could have caused this.
     fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Setup(_) | Self::Probe(_) | Self::Limit(Excess::Time(_)) => UNFIT.into(),
+            Self::Setup(_) | Self::Probe(_) | Self::Limit(LimitExceeded::Time(_)) => {
+                EXIT_UNFIT.into()
+            }
             Self::Limit(_) | Self::Killed(_) | Self::Stopped => ExitCode::FAILURE,
         }
     }
 }
 
-/// Runs the supervisor or the job process, for the binary's hidden subcommand; `words` follow that subcommand. The process
-/// must have one thread.
-pub fn main(words: &[OsString]) -> ExitCode {
-    match run(words == [INSIDE]) {
+/// Runs the supervisor or the job process, for the binary's hidden subcommand. `args` are the
+/// arguments after that subcommand. The process must be single-threaded.
+pub fn main(args: &[OsString]) -> ExitCode {
+    match run(args == [JOB_PROCESS_ARG]) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // Nobody reads it if the owner is gone.
+            // This can only fail if the owner is gone, and then nobody would read it.
             let _ = writeln!(io::stderr(), "{error}");
             error.exit_code()
         }
@@ -69,7 +73,7 @@ pub fn main(words: &[OsString]) -> ExitCode {
 }
 
 fn run(inside: bool) -> Result<(), JobError> {
-    // The buffer of `Stdin` would take the frames that are meant for the job process.
+    // Bypass `Stdin`, whose buffer would swallow the frames meant for the job process.
     let orders = io::stdin()
         .as_fd()
         .try_clone_to_owned()
@@ -88,7 +92,7 @@ fn run(inside: bool) -> Result<(), JobError> {
     Ok(served?)
 }
 
-/// Puts the job process under its limits and into its confinement.
+/// Applies the job's limits and confinement to the job process.
 fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
     let limits = setup.limits.as_ref();
     if let Some(cgroup) = setup.cgroup() {
@@ -98,21 +102,22 @@ fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
         JobLimits::lower_priority();
     }
     let tmpfs = limits.map(|limits| limits.memory);
-    let own_users = setup.confinement.enter(Layer::Job { tmpfs })?;
+    let has_user_namespace = setup.confinement.enter(Layer::Job { tmpfs })?;
     if setup.confinement.extent == Extent::Full {
-        // The kernel then kills the whole namespace. A change of user would clear this.
+        // If the supervisor dies, kill this process, and with it the whole PID namespace. Set this
+        // late, because changing user would clear it.
         set_parent_process_death_signal(Some(Signal::KILL)).doing("follow the supervisor")?;
     }
     if let Some(limits) = limits {
-        limits.impose(setup.jobs.get(), own_users)?;
+        limits.impose(setup.jobs.get(), has_user_namespace)?;
     }
     Ok(())
 }
 
-/// Runs the job process until it ends, the job exceeds a limit, or the owner closes `orders`.
+/// Runs the job process until it exits, the job exceeds a limit, or the owner closes `orders`.
 fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let _ = rustix::thread::set_name(SUPERVISOR_NAME);
-    // The job gets neither the owner's terminal nor its signals.
+    // Detach the job from the owner's terminal and signals.
     setsid().doing("start a session")?;
     keep_child_status().doing("watch processes")?;
     set_child_subreaper(Some(getpid())).doing("adopt the processes of tests")?;
@@ -120,9 +125,9 @@ fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     kill_descendants();
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {
         if cgroup.ran_out_of_memory() {
-            result = Err(Excess::Memory(limits.memory).into());
-        } else if cgroup.gave_way() {
-            result = Err(Excess::SharedMemory(limits.memory).into());
+            result = Err(LimitExceeded::Memory(limits.memory).into());
+        } else if cgroup.killed_by_shared_limit() {
+            result = Err(LimitExceeded::SharedMemory(limits.memory).into());
         }
         cgroup.remove();
     }
@@ -136,7 +141,7 @@ fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
         .as_ref()
         .map(|limits| LimitWatch::new(limits, &setup.confinement.write));
     let mut check = |root| limits.as_mut().map_or(Ok(()), |limits| limits.check(root));
-    // A job does not start on a disk that is full already.
+    // Don't start a job on a disk that is already full.
     check(None)?;
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {
         cgroup
@@ -144,33 +149,35 @@ fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
             .doing("create the job's cgroup")?;
     }
     setup.confinement.prepare_child()?;
-    // The job process is this program once more, with the same words and one added.
-    let mut words = std::env::args_os();
+    // The job process is this same program, with the same arguments plus one.
+    let mut args = std::env::args_os();
     let mut command = Command::new(own_program());
     command
-        .arg0(words.next().unwrap_or_default())
-        .args(words)
-        .arg(INSIDE);
+        .arg0(args.next().unwrap_or_default())
+        .args(args)
+        .arg(JOB_PROCESS_ARG);
     let mut child = command.spawn().doing("start the job process")?;
     let pid = Pid::from_child(&child);
     let has_own_root = setup.confinement.extent == Extent::Full;
-    // Without a pidfd, the end is noticed at the next check.
+    // Without a pidfd, the exit is noticed at the next check.
     let end = pidfd_open(pid, PidfdFlags::empty()).ok();
-    let pause = Timespec::try_from(LimitWatch::EVERY).ok();
+    let pause = Timespec::try_from(LimitWatch::INTERVAL).ok();
     loop {
-        // The orders are for the job process to read. `poll` reports a closed pipe even if nothing is asked for.
+        // The orders are for the job process to read. `poll` reports a closed pipe even if no
+        // events are requested.
         let mut waited = vec![PollFd::new(orders, PollFlags::empty())];
         waited.extend(end.iter().map(|end| PollFd::new(end, PollFlags::IN)));
         if poll(&mut waited, pause.as_ref()).is_ok() && !waited[0].revents().is_empty() {
             return Ok(());
         }
         match child.try_wait().doing("watch the job process")? {
-            // The job process has given its reason itself.
+            // The job process has already reported its reason.
             Some(status) if status.code().is_some() => return Ok(()),
             Some(status) => return Err(JobError::Killed(status)),
             None => {}
         }
-        // Without a PID namespace a test can stop the job process, and would keep the slots beyond every deadline.
+        // Without a PID namespace, a test can suspend the job process, which would hold the slots
+        // past every deadline.
         let stopped = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
         if matches!(waitid(WaitId::Pid(pid), stopped), Ok(Some(_))) {
             return Err(JobError::Stopped);
@@ -179,11 +186,12 @@ fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     }
 }
 
-/// Kills all descendants of this subreaper, a generation at a time, and waits for their end. If the only child is init of
-/// a PID namespace, the kernel does that.
+/// Kills all descendants of this subreaper, one generation at a time, and waits for them to exit.
+/// If the only child is init of a PID namespace, the kernel kills the rest.
 fn kill_descendants() {
-    // The children of a killed process become children of this one, and are killed in the next round. The dead stay
-    // zombies until all are dead. So they count against the limit of processes, and a fork bomb starves.
+    // A killed process's children are reparented to this one, and killed in the next round. Dead
+    // processes are left as zombies until all are dead, so they count against the process limit and
+    // starve a fork bomb.
     let mut dead = HashSet::new();
     loop {
         let mut living = procfs::own_children();
@@ -191,11 +199,12 @@ fn kill_descendants() {
         if living.is_empty() {
             break;
         }
-        // The youngest first: it may be about to fork again.
+        // Kill the youngest first, since it may be about to fork again.
         for child in living.iter().rev() {
             let _ = kill_process(*child, Signal::KILL);
         }
-        // Waiting for one child could take forever: its tracer, a later generation, learns of its end first.
+        // A blocking wait could hang: if the child has a tracer, which may still be alive, the
+        // tracer is notified of its exit first.
         let look = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
         let before = dead.len();
         dead.extend(

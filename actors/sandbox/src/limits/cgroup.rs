@@ -1,4 +1,4 @@
-//! Limits by cgroup v2 (Linux, Documentation/admin-guide/cgroup-v2.rst).
+//! Enforces limits with cgroup v2 (Linux, Documentation/admin-guide/cgroup-v2.rst).
 //!
 //! ```text
 //! peerd.service/daemon       the daemon and its supervisors: a cgroup that limits its children may have no processes
@@ -22,8 +22,8 @@ pub struct Cgroup(PathBuf);
 /// Prepares this process's cgroup for jobs, and moves the process to a child of it.
 ///
 /// # Errors
-/// The cgroup lacks a controller, has other processes, or may not be changed. systemd's `Delegate=yes` gives one that
-/// fits.
+/// The cgroup lacks a controller, contains other processes, or is not writable. systemd's
+/// `Delegate=yes` provides a suitable one.
 pub fn delegated_cgroup() -> io::Result<Cgroup> {
     let membership = fs::read_to_string("/proc/self/cgroup")?;
     Cgroup::take_over(Path::new("/sys/fs/cgroup"), &membership, std::process::id())
@@ -66,13 +66,15 @@ impl Cgroup {
         Self(self.0.join(format!("job-{id}")))
     }
 
-    /// Creates the cgroup. Above `memory` bytes, with the other jobs, the kernel kills all processes of one job.
+    /// Creates the cgroup. If all jobs together exceed `memory` bytes, the kernel kills every
+    /// process of one job.
     pub(crate) fn create(&self, memory: u64, processes: u64) -> io::Result<()> {
         fs::create_dir(&self.0)?;
-        // The file is missing if the kernel has no swap.
+        // The error is ignored because the file is missing if the kernel has no swap support.
         let _ = self.write("memory.swap.max", "0");
         self.write("memory.max", &memory.to_string())?;
-        // A little more, so that a job that is too large by itself meets its own limit first.
+        // The shared limit is slightly higher, so that a job that is too large by itself hits its
+        // own limit first.
         self.write("../memory.max", &(memory + memory / 32).to_string())?;
         self.write("memory.oom.group", "1")?;
         self.write("pids.max", &processes.to_string())
@@ -83,13 +85,13 @@ impl Cgroup {
         self.write("cgroup.procs", "0")
     }
 
-    /// Whether the cgroup has run out of its memory.
+    /// Whether the cgroup hit its own memory limit.
     pub(crate) fn ran_out_of_memory(&self) -> bool {
         self.has_event("memory.events", "oom ")
     }
 
-    /// Whether its processes were killed, and all jobs together have run out of memory.
-    pub(crate) fn gave_way(&self) -> bool {
+    /// Whether its processes were killed because all jobs together ran out of memory.
+    pub(crate) fn killed_by_shared_limit(&self) -> bool {
         self.has_event("memory.events", "oom_kill ")
             && self.has_event("../memory.events.local", "oom ")
     }
@@ -154,9 +156,9 @@ mod tests {
             .unwrap();
         assert!(job.ran_out_of_memory());
         job.write("memory.events", "oom 0\noom_kill 2\n").unwrap();
-        assert!(!job.gave_way());
+        assert!(!job.killed_by_shared_limit());
         own.write("memory.events.local", "oom 1\n").unwrap();
-        assert!(job.gave_way() && !job.ran_out_of_memory());
+        assert!(job.killed_by_shared_limit() && !job.ran_out_of_memory());
     }
 
     #[test]

@@ -2,8 +2,8 @@
 //!
 //! Address space is never limited, because engines reserve far more than they use.
 //!
-//! The kernel enforces what it can for each process, and memory and processes by `cgroup` where the daemon has one to
-//! itself. The supervisor's `watch` measures the rest five times a second.
+//! The kernel enforces the per-process limits, and also total memory and processes if the daemon
+//! has a delegated `cgroup`. The supervisor's `watch` polls the rest five times a second.
 
 mod cgroup;
 mod watch;
@@ -16,42 +16,45 @@ use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 use serde::{Deserialize, Serialize};
 
 pub use self::cgroup::{Cgroup, delegated_cgroup};
-pub(crate) use self::watch::{Excess, LimitWatch};
+pub(crate) use self::watch::{LimitExceeded, LimitWatch};
 use crate::confine::{ConfineError, Doing};
 
-/// The niceness of tests from other machines, so that this machine's own work goes first.
+/// The niceness of tests from other machines, so that local work takes priority.
 const NICE: i32 = 5;
-/// How much sooner than the daemon the kernel kills tests when memory runs out, on its scale up to 1000.
+/// How much to raise the tests' OOM score (on a scale up to 1000), so that the kernel kills them
+/// before the daemon.
 const OOM_SCORE: i32 = 500;
 /// The maximum number of open files of a process, unless the job process needs more for its slots.
 const DESCRIPTORS: u64 = 4096;
 const DESCRIPTORS_PER_SLOT: u64 = 16;
-/// The number of processes and threads left to this machine's user, but no more than `1 / RESERVED_PART` of all.
-const RESERVED: u64 = 512;
-const RESERVED_PART: u64 = 8;
+/// The number of processes and threads reserved for this machine's user, capped at the total
+/// divided by `RESERVED_DIVISOR`.
+const RESERVED_PROCESSES: u64 = 512;
+const RESERVED_DIVISOR: u64 = 8;
 
-/// The limits of all processes of a job together.
+/// The combined resource limits for all of a job's processes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobLimits {
-    /// Memory in bytes, including the files in the job's own `/tmp`. All jobs of a daemon share it.
+    /// Memory in bytes, including the files in the job's private `/tmp`. Shared by all of a
+    /// daemon's jobs.
     pub memory: u64,
     /// The number of processes and threads.
     pub processes: u64,
-    /// The size in bytes of all files that tests write, and of each one.
+    /// The maximum size in bytes of the files that tests write, both in total and per file.
     pub disk: u64,
-    /// The bytes that must stay free on the disk of the workspace; at most a twentieth of that disk.
+    /// The bytes that must stay free on the workspace's disk, capped at a twentieth of that disk.
     pub free_disk: u64,
-    /// The time from the start of the job process to the end of the job.
+    /// The maximum duration of the job, measured from the start of the job process.
     pub time: Duration,
-    /// The cgroup below which each job gets its own. Without it, memory is measured five times a second.
+    /// The parent of the per-job cgroups. Without it, memory is polled five times a second.
     pub cgroups: Option<Cgroup>,
-    /// The directory through which jobs without a cgroup learn how much memory the others use.
+    /// The directory in which jobs without a cgroup publish their memory use to each other.
     pub board: Option<OsString>,
 }
 
 impl JobLimits {
-    /// Returns the defaults for a machine with this many slots: three quarters of its memory, 1024 processes and 128
-    /// more per slot, 8 GiB of files, 1 GiB of free disk, six hours.
+    /// Returns the defaults for a machine with this many slots: three quarters of its memory, 1024
+    /// processes and 128 more per slot, 8 GiB of files, 1 GiB of free disk, six hours.
     pub fn for_slots(slots: u16) -> Self {
         let system = rustix::system::sysinfo();
         Self {
@@ -65,8 +68,9 @@ impl JobLimits {
         }
     }
 
-    /// Puts this process and its descendants behind the machine's own work, for processor time and for memory. Must
-    /// precede the confinement, which makes /proc read-only. If the system refuses, tests run anyway.
+    /// Lowers the CPU and OOM priority of this process and its descendants below that of local
+    /// work. Must precede confinement, which makes /proc read-only. Best-effort: tests run even if
+    /// this fails.
     pub(crate) fn lower_priority() {
         const FILE: &str = "/proc/self/oom_score_adj";
         let _ = nice(NICE);
@@ -77,19 +81,24 @@ impl JobLimits {
         let _ = fs::write(FILE, (inherited.max(0) + OOM_SCORE).min(1000).to_string());
     }
 
-    /// Sets the limits of setrlimit(2) for this process and its descendants. `own_users`: the job has its own user
-    /// namespace, in which the kernel counts its processes apart from the user's others.
+    /// Applies the setrlimit(2) limits to this process and its descendants. `has_user_namespace`
+    /// means that the job has a private user namespace, in which the kernel counts its processes
+    /// separately from the user's others.
     ///
     /// # Errors
-    /// The system refuses to lower a limit.
-    pub(crate) fn impose(&self, slots: usize, own_users: bool) -> Result<(), ConfineError> {
-        let others = if own_users {
+    /// A limit cannot be lowered.
+    pub(crate) fn impose(
+        &self,
+        slots: usize,
+        has_user_namespace: bool,
+    ) -> Result<(), ConfineError> {
+        let others = if has_user_namespace {
             0
         } else {
             rustix::system::sysinfo().procs.into()
         };
         let of_user = getrlimit(Resource::Nproc).current.unwrap_or(u64::MAX);
-        let spare = of_user - RESERVED.min(of_user / RESERVED_PART);
+        let spare = of_user - RESERVED_PROCESSES.min(of_user / RESERVED_DIVISOR);
         let limits = [
             (Resource::Core, 0),
             (Resource::Fsize, self.disk),

@@ -1,5 +1,5 @@
-//! The supervisor's periodic check of a job's limits. Where the job has no cgroup, this includes measuring its memory
-//! through /proc, and comparing it with that of the other jobs.
+//! The supervisor's periodic check of a job's limits. If the job has no cgroup, this includes
+//! measuring its memory through /proc and comparing it with that of the other jobs.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,9 +16,9 @@ use walkdir::WalkDir;
 
 use super::JobLimits;
 
-/// The limit that has ended a job. Sizes are in bytes.
+/// The limit that a job exceeded. Sizes are in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Excess {
+pub(crate) enum LimitExceeded {
     #[error("the job used more than {} MiB of memory (work.max-memory)", .0 >> 20)]
     Memory(u64),
     #[error("all jobs together used more than {} MiB of memory (work.max-memory)", .0 >> 20)]
@@ -31,37 +31,42 @@ pub(crate) enum Excess {
     Time(Duration),
 }
 
-/// The least time between two counts of a job's files that no loss of free space has called for.
-const MIN_COUNT_PAUSE: Duration = Duration::from_secs(1);
-/// In a large tree, that time is so many times as long as a count, which then takes a fiftieth of a processor.
-const COUNT_PAUSE_FACTOR: u32 = 50;
+/// The minimum interval between routine scans of a job's files. A drop in free space can trigger an
+/// earlier one.
+const MIN_SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// In a large tree, the interval is this multiple of a scan's duration, which limits scanning to a
+/// fiftieth of a core.
+const SCAN_INTERVAL_FACTOR: u32 = 50;
 
-/// Checks the job that consists of this process's descendants.
+/// Checks the limits of the job formed by this process's descendants.
 pub(crate) struct LimitWatch<'a> {
     limits: &'a JobLimits,
     /// The directories that tests write to, on one disk.
     dirs: &'a [OsString],
     begun: Instant,
-    /// The start by the clock of files, in nanoseconds since the epoch.
+    /// The start time according to the file timestamp clock, in nanoseconds since the epoch.
     begun_at: i64,
-    /// The bytes that the job may have written: those last counted, plus every loss of free space since.
+    /// An estimate of the bytes that the job has written: the last scan's total, plus every drop in
+    /// free space since.
     written: u64,
     /// The free bytes at the last check.
     free: u64,
-    /// When the files are counted at the latest.
-    next_count: Instant,
+    /// The deadline for the next scan of the files.
+    next_scan: Instant,
     board: Option<MemoryBoard>,
-    /// Number of checks in a row at which all jobs used too much memory, and this one the most.
-    largest: u32,
+    /// The number of consecutive checks at which the jobs together exceeded the memory limit and
+    /// this one was the largest.
+    checks_as_largest: u32,
 }
 
 impl<'a> LimitWatch<'a> {
-    /// The time between two checks.
-    pub const EVERY: Duration = Duration::from_millis(200);
+    /// The interval between checks.
+    pub const INTERVAL: Duration = Duration::from_millis(200);
 
-    /// Begins to watch a job that has not started yet.
+    /// Creates a watch for a job that has not started yet.
     pub fn new(limits: &'a JobLimits, dirs: &'a [OsString]) -> Self {
-        // The clock of files lags by up to 10 ms.
+        // File timestamps lag the system clock by up to 10 ms, so backdate the start to avoid
+        // missing early writes.
         let begun_at = unix_nanos() - 10_000_000;
         let board = limits.board.as_deref().map(MemoryBoard::new);
         Self {
@@ -71,20 +76,21 @@ impl<'a> LimitWatch<'a> {
             begun_at,
             written: 0,
             free: 0,
-            next_count: Instant::now() + MIN_COUNT_PAUSE,
+            next_scan: Instant::now() + MIN_SCAN_INTERVAL,
             board,
-            largest: 0,
+            checks_as_largest: 0,
         }
     }
 
-    /// Checks all limits. `root` is a path of the job's own root directory, if it has one.
-    pub fn check(&mut self, root: Option<PathBuf>) -> Result<(), Excess> {
+    /// Checks all limits. `root` is a path to the job's private root directory, if it has one.
+    pub fn check(&mut self, root: Option<PathBuf>) -> Result<(), LimitExceeded> {
         let time = self.limits.time;
         if self.begun.elapsed() > time {
-            return Err(Excess::Time(time));
+            return Err(LimitExceeded::Time(time));
         }
         if self.limits.cgroups.is_none() {
-            // Until the job process has changed its root, the path leads to that of the machine.
+            // Until the job process has changed its root, this path leads to the machine's root,
+            // whose files must not be counted.
             let device = |path: &Path| path.metadata().map(|meta| meta.dev()).ok();
             let tmpfs = root
                 .filter(|root| device(root) != device("/".as_ref()))
@@ -95,36 +101,42 @@ impl<'a> LimitWatch<'a> {
         self.check_disk()
     }
 
-    /// `files` is the number of bytes in the job's own `/tmp`.
-    fn check_memory(&mut self, files: u64) -> Result<(), Excess> {
+    /// Checks the memory limit. `files` is the number of bytes in the job's private `/tmp`.
+    fn check_memory(&mut self, files: u64) -> Result<(), LimitExceeded> {
         let limit = self.limits.memory;
         let others = self
             .board
             .as_ref()
             .map(MemoryBoard::others)
             .unwrap_or_default();
-        // All jobs share one limit. An exact measurement is slow, so one is made only if this job may exceed what is left.
+        // All jobs share one limit. An exact measurement is slow, so only take one if this job may
+        // exceed what is left.
         let left = others.iter().copied().fold(limit, u64::saturating_sub);
         let used = files + memory_used(left.saturating_sub(files));
         if used > limit {
-            return Err(Excess::Memory(limit));
+            return Err(LimitExceeded::Memory(limit));
         }
         if let Some(board) = &self.board {
             board.post(used);
         }
-        // If the jobs exceed the limit only together, the largest gives way. Each supervisor decides that for its own job.
+        // If the jobs only exceed the limit together, the largest is terminated. Each supervisor
+        // decides this for its own job.
         let is_largest = used > left && others.iter().all(|other| *other <= used);
-        self.largest = if is_largest { self.largest + 1 } else { 0 };
-        // The others measure exactly only once they have seen that memory is short. So their figures may be too high at
-        // first, and the decision waits for two more checks.
-        if self.largest > 2 {
-            Err(Excess::SharedMemory(limit))
+        self.checks_as_largest = if is_largest {
+            self.checks_as_largest + 1
+        } else {
+            0
+        };
+        // The other supervisors only measure exactly once they see that memory is short, so their
+        // figures may be too high at first. Wait two more checks before deciding.
+        if self.checks_as_largest > 2 {
+            Err(LimitExceeded::SharedMemory(limit))
         } else {
             Ok(())
         }
     }
 
-    fn check_disk(&mut self) -> Result<(), Excess> {
+    fn check_disk(&mut self) -> Result<(), LimitExceeded> {
         let disk = self
             .dirs
             .first()
@@ -133,25 +145,26 @@ impl<'a> LimitWatch<'a> {
             return Ok(());
         };
         if free < floor {
-            return Err(Excess::FreeDisk(floor));
+            return Err(LimitExceeded::FreeDisk(floor));
         }
         self.written += self.free.saturating_sub(free);
         self.free = free;
-        // A loss of free space is only a reason to count early. It may be that of others, and others who free space hide it.
+        // A drop in free space only triggers an early scan. It is not proof: other processes may
+        // cause it, or hide it by freeing space.
         let start = Instant::now();
-        if self.written > self.limits.disk || start >= self.next_count {
+        if self.written > self.limits.disk || start >= self.next_scan {
             self.written = self.count_written();
-            let pause = start.elapsed() * COUNT_PAUSE_FACTOR;
-            self.next_count = Instant::now() + pause.max(MIN_COUNT_PAUSE);
+            let pause = start.elapsed() * SCAN_INTERVAL_FACTOR;
+            self.next_scan = Instant::now() + pause.max(MIN_SCAN_INTERVAL);
         }
         if self.written > self.limits.disk {
-            Err(Excess::Disk(self.limits.disk))
+            Err(LimitExceeded::Disk(self.limits.disk))
         } else {
             Ok(())
         }
     }
 
-    /// Returns the bytes on disk of all files that have changed since the job began.
+    /// Returns the disk usage in bytes of all files that changed since the job started.
     fn count_written(&self) -> u64 {
         let files = self
             .dirs
@@ -165,11 +178,12 @@ impl<'a> LimitWatch<'a> {
     }
 }
 
-/// A file that was not written for this long is that of a supervisor that was killed.
+/// A file that has not been updated for this long belongs to a supervisor that was killed.
 const STALE: Duration = Duration::from_secs(10);
 
-/// Lets the supervisors of a daemon see how much memory each other's jobs use. The path is this supervisor's file, in a
-/// directory with one for each job, which tests cannot reach. If the disk fails, each job has only its own limit.
+/// Lets a daemon's supervisors see each other's memory use. The path is this supervisor's file, in
+/// a directory that has one file per job and that tests cannot reach. If the files cannot be read
+/// or written, the limit applies to each job individually.
 struct MemoryBoard(PathBuf);
 
 impl MemoryBoard {
@@ -213,11 +227,13 @@ impl Drop for MemoryBoard {
     }
 }
 
-/// Returns the bytes that the descendants use together. A result of at most `limit` may be too high.
+/// Returns the total memory use of all descendants in bytes. A result at or below `limit` may be an
+/// overestimate.
 fn memory_used(limit: u64) -> u64 {
     let processes = descendants();
     let files = memory_files(&processes);
-    // PSS divides a shared page among its users. Reading it walks the page tables, so the upper bound comes first.
+    // PSS divides each shared page among its users. Reading it walks the page tables, so try the
+    // cheap upper bound first.
     let proportional = |(thread, resident): &(PathBuf, u64)| {
         sum(&thread.join("smaps_rollup"), &["Pss:", "SwapPss:"])
             .or_else(|| thread.exists().then_some(*resident))
@@ -231,7 +247,8 @@ fn memory_used(limit: u64) -> u64 {
     }
 }
 
-/// Returns, for each descendant, the directory of one of its threads and its resident and swapped bytes.
+/// Returns, for each descendant, the directory of one of its threads and its resident and swapped
+/// bytes.
 fn descendants() -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
     let mut open = procfs::own_children();
@@ -242,7 +259,7 @@ fn descendants() -> Vec<(PathBuf, u64)> {
             .flatten();
         let threads: Vec<_> = threads.map(|entry| entry.path()).collect();
         open.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
-        // The main thread shows nothing if it has ended before the others.
+        // The main thread reports no memory if it exited before the others, so try every thread.
         found.extend(threads.into_iter().find_map(|thread| {
             sum(&thread.join("status"), &["VmRSS:", "VmSwap:"]).map(|resident| (thread, resident))
         }));
@@ -250,7 +267,7 @@ fn descendants() -> Vec<(PathBuf, u64)> {
     found
 }
 
-/// Returns the bytes in open files of memfd_create(2), which take memory without being mapped.
+/// Returns the bytes in open memfd_create(2) files, which use memory even when they are not mapped.
 fn memory_files(processes: &[(PathBuf, u64)]) -> u64 {
     let Ok(sample) = memfd_create(c"sample", MemfdFlags::CLOEXEC).and_then(fstat) else {
         return 0;
@@ -272,7 +289,7 @@ fn memory_files(processes: &[(PathBuf, u64)]) -> u64 {
 
 /// Adds up lines such as `Pss:  12 kB`, in bytes. `None` if the file has no such line.
 fn sum(file: &Path, keys: &[&str]) -> Option<u64> {
-    // The name of a process need not be UTF-8.
+    // Read bytes, because the file may contain a process name that is not UTF-8.
     let bytes = fs::read(file).ok()?;
     let value = |line: &str| {
         let rest = keys.iter().find_map(|key| line.strip_prefix(key))?;
@@ -302,7 +319,7 @@ mod tests {
         let bytes = vec![1; 2 << 20];
         fs::write(dir.path().join("file"), bytes).unwrap();
         // The watch has seen no free space yet, so it sees no loss of it.
-        watch.next_count = Instant::now();
-        assert_eq!(watch.check_disk(), Err(Excess::Disk(1 << 20)));
+        watch.next_scan = Instant::now();
+        assert_eq!(watch.check_disk(), Err(LimitExceeded::Disk(1 << 20)));
     }
 }

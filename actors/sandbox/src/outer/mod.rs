@@ -6,11 +6,12 @@
 //!  relays signals ◀────▶│ relays signals                           │
 //! ```
 //!
-//! `runner` cannot be the first process of its PID namespace, because that process ignores every signal that it does not
-//! handle, and cannot suspend itself. So a small init process stands between the two. When init exits, the kernel kills
-//! everything in the namespace.
+//! `runner` cannot be the first process in its PID namespace, because that process ignores every
+//! signal that it does not handle, and cannot suspend itself. So a small init process sits between
+//! the outer process and `runner`. When init exits, the kernel kills everything in the namespace.
 //!
-//! All three stay in the process group that the shell created, so `runner` can use the terminal as usual.
+//! All three stay in the process group that the shell created, so `runner` can use the terminal as
+//! usual.
 
 mod signals;
 
@@ -29,7 +30,8 @@ use serde::{Deserialize, Serialize};
 use self::signals::{STARTED, relay_as_init, relay_as_outer};
 use crate::confine::{ConfineError, Confinement, Doing, Layer};
 
-/// The variable that passes the [`InitSetup`] to init, as JSON. The standard streams belong to the user.
+/// The variable that passes the [`InitSetup`] to init, as JSON. The standard streams cannot carry
+/// it, because they belong to the user.
 const SETUP_VARIABLE: &str = "FLOTILLA_SANDBOX_INIT";
 /// The name of init for `ps`.
 const INIT_NAME: &std::ffi::CStr = c"flotilla-init";
@@ -71,11 +73,12 @@ pub enum OuterError {
 }
 
 impl ConfinedCommand {
-    /// Runs the command and returns its exit code, or 128 plus the signal that killed it. `init_command` must start a
-    /// process that calls [`init`]. The calling process must have one thread, and cannot start another one afterwards.
+    /// Runs the command and returns its exit code, or 128 plus the signal that killed it.
+    /// `init_command` must start a process that calls [`init`]. The calling process must be
+    /// single-threaded, and cannot start threads afterwards.
     ///
     /// # Errors
-    /// The confinement cannot be set up. The command has not started then.
+    /// The confinement cannot be set up, in which case the command has not started.
     pub fn run(self, init_command: &[OsString]) -> Result<u8, OuterError> {
         keep_child_status().doing("watch processes")?;
         self.confinement.prepare_child()?;
@@ -87,7 +90,8 @@ impl ConfinedCommand {
         let init = spawn_init(init_command, &setup).doing("start the sandbox")?;
         drop(to_outer);
 
-        // Until now, any signal kills this process, and init follows. So none is lost while `runner` cannot get it yet.
+        // Until init reports back, any signal kills this process, and init follows. So no signal is
+        // lost while `runner` cannot yet receive it.
         let mut message = vec![STARTED];
         from_init
             .read_exact(&mut message)
@@ -110,7 +114,7 @@ fn spawn_init(init_command: &[OsString], setup: &InitSetup) -> io::Result<Pid> {
     for descriptor in &setup.command.descriptors {
         inherit_descriptor(*descriptor)?;
     }
-    // Init is not confined until it runs, so it must not get a variable such as LD_PRELOAD.
+    // Init starts out unconfined, so it must not inherit variables such as LD_PRELOAD.
     let init = Command::new(program)
         .args(args)
         .env_clear()
@@ -120,7 +124,7 @@ fn spawn_init(init_command: &[OsString], setup: &InitSetup) -> io::Result<Pid> {
     Ok(Pid::from_child(&init))
 }
 
-/// Runs the init process, for the binary's hidden subcommand. The process must have one thread.
+/// Runs the init process, for the binary's hidden subcommand. The process must be single-threaded.
 pub fn init() -> ExitCode {
     let _ = rustix::thread::set_name(INIT_NAME);
     let Ok((command, mut to_outer)) = read_setup() else {

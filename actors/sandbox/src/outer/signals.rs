@@ -1,5 +1,5 @@
-//! Makes the outer process stand in for the confined `runner`: signals travel inwards, and suspensions and the exit code
-//! travel outwards.
+//! Makes the outer process a proxy for the confined `runner`: signals are forwarded inwards, and
+//! suspensions and the exit code are propagated outwards.
 
 use std::fs::File;
 use std::io::{self, PipeReader, Read, Write};
@@ -12,7 +12,8 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, WaitOptions, WaitStatus, wait};
 
-/// The first byte from init if `runner` has started. Anything else is the start of an error message.
+/// The first byte from init if `runner` has started. Anything else is the start of an error
+/// message.
 pub(super) const STARTED: u8 = 0;
 /// The byte by which init reports that `runner` has suspended itself after Ctrl-Z.
 const SUSPENDED: u8 = 1;
@@ -39,19 +40,21 @@ pub(super) fn relay_as_outer(init: Pid, mut from_init: PipeReader) -> io::Result
         if from_init.read(&mut [0])? == 0 {
             break;
         }
-        // The shell takes the terminal back now, so this had to wait until `runner` was done with it.
+        // The shell takes the terminal back once we suspend, so this must wait until `runner` is
+        // done with it.
         suspend()?;
     }
     let ended = retry_on_intr(|| wait(WaitOptions::empty()))?;
     Ok(ended.and_then(|(_, status)| exit_code(status)).unwrap_or(1))
 }
 
-/// Passes signals on to `runner` until it exits, and kills it if the outer process dies. Returns its exit code.
+/// Passes signals on to `runner` until it exits, and kills it if the outer process dies. Returns
+/// its exit code.
 pub(super) fn relay_as_init(runner: Pid, mut to_outer: &File) -> io::Result<u8> {
     let relay = Relay::new(runner)?;
     to_outer.write_all(&[STARTED])?;
     loop {
-        // Init inherits all orphans, and has to collect them too.
+        // Init inherits all orphans, so it must reap them too.
         while let Some((pid, status)) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)? {
             if pid != runner {
                 continue;
@@ -62,7 +65,7 @@ pub(super) fn relay_as_init(runner: Pid, mut to_outer: &File) -> io::Result<u8> 
             if let Some(code) = exit_code(status) {
                 return Ok(code);
             }
-            // The other signals that stop a job reach the outer process directly.
+            // Only report SIGTSTP: the other stop signals reach the outer process directly.
             if status.stopping_signal() == Some(Signal::SIGTSTP as i32) {
                 to_outer.write_all(&[SUSPENDED])?;
             }
@@ -91,7 +94,8 @@ enum Wakeup {
 }
 
 impl Relay {
-    /// Blocks the signals. Children inherit that, so the child must exist already.
+    /// Blocks the relayed signals. Children inherit the signal mask, so the child must already
+    /// exist.
     fn new(child: Pid) -> io::Result<Self> {
         let mut caught = SigSet::from_iter(RELAYED);
         caught.add(Signal::SIGCHLD);
@@ -114,8 +118,9 @@ impl Relay {
         }
         if let Some(info) = self.signals.read_signal()? {
             let signal = Signal::try_from(info.ssi_signo.cast_signed())?;
-            // A key reaches the whole process group, and a second Ctrl-C would mean "kill the tests". A hangup may reach
-            // only the leader of the session.
+            // Don't forward keyboard signals: they already reach the whole process group, and a
+            // second Ctrl-C would mean "kill the tests". A hangup may reach only the session
+            // leader, so it is always forwarded.
             let is_key = info.ssi_code == libc::SI_KERNEL && signal != Signal::SIGHUP;
             if !is_key && signal != Signal::SIGCHLD {
                 self.send(signal);
@@ -126,7 +131,7 @@ impl Relay {
 
     fn send(&self, signal: Signal) {
         let child = nix::unistd::Pid::from_raw(self.child.as_raw_nonzero().get());
-        // This fails only if the child is gone, which the caller is about to see.
+        // This only fails if the child is gone, which the caller will notice next.
         let _ = kill(child, signal);
     }
 }
@@ -139,7 +144,7 @@ fn suspend() -> nix::Result<()> {
     stop.thread_block()
 }
 
-/// Waits until init has no children left, at most for [`CLEANUP_TIME`].
+/// Waits up to [`CLEANUP_TIME`] until init has no children left.
 fn wait_for_helpers() {
     let deadline = Instant::now() + CLEANUP_TIME;
     while wait(WaitOptions::NOHANG).is_ok() && Instant::now() < deadline {

@@ -203,7 +203,8 @@ fn a_peer_that_falls_silent_holds_up_nothing() {
 
 #[test]
 fn a_peer_on_which_everything_fails_is_found_out() {
-    let notice = "bob gets no more tests: 3 of its results differed from those of other machines";
+    let notice =
+        "bob is excluded from the run: 3 of its results differed from those of other machines";
     let events = check(Manner::Failing, Some(notice));
     let differ = reports(&events)
         .iter()
@@ -217,7 +218,7 @@ fn a_peer_on_which_everything_fails_is_found_out() {
 fn a_peer_that_can_run_nothing_is_left_out() {
     check(
         Manner::ExecutorError,
-        Some("bob gets no more tests: no space left on device"),
+        Some("bob is excluded from the run: no space left on device"),
     );
 }
 

@@ -14,13 +14,13 @@ use super::{AggregatorMsg, Attempt};
 /// What a run does with verdicts.
 #[derive(Clone, Debug, Default)]
 pub struct VerdictPolicy {
-    /// Whether to keep the output texts of tests that ended as expected.
+    /// Whether to keep the output of tests with expected results.
     pub keep_passing_output: bool,
     /// Whether a flaky test makes the run fail.
     pub flaky_fails: bool,
     /// Whether the run fails if the total timeout cuts tests off.
     pub timeout_fails: bool,
-    /// What the run leaves out of the selected tests.
+    /// The parts of the selection that the run omits.
     pub omissions: Vec<Omission>,
 }
 
@@ -60,8 +60,8 @@ impl AggregatorCore {
         self.skipped = skipped;
     }
 
-    /// Handles one message and appends the resulting events to `events`, in order. The last event of a run is
-    /// [`EventKind::RunFinished`].
+    /// Handles one message and appends the resulting events to `events`, in order. The last event
+    /// of a run is [`EventKind::RunFinished`].
     pub fn handle(&mut self, now: Moment, message: AggregatorMsg, events: &mut Vec<Event>) {
         if self.done {
             return;
@@ -104,7 +104,9 @@ impl AggregatorCore {
             AggregatorMsg::WarmDoubt(doubt) => {
                 let summary = doubt.lines().next().unwrap_or_default();
                 self.policy.omissions.push(Omission {
-                    reason: format!("proof of the warm verdicts; run with --no-warm ({summary})"),
+                    reason: format!(
+                        "confirmation of the warm results; run with --no-warm ({summary})"
+                    ),
                     exit_code: ExitCode::Broken,
                 });
                 events.push(self.progress.event(now, EventKind::Notice(doubt)));
@@ -151,14 +153,14 @@ impl AggregatorCore {
         self.progress.status(now)
     }
 
-    /// Sums the run up.
+    /// Builds the run's summary.
     fn finish(&mut self, now: Moment, not_run: Vec<CaseId>, all_found: bool) -> RunEnd {
         self.done = true;
         let counts = Counts {
             infra_errors: self.infra_errors.len() as u64,
             ..self.progress.stats().counts
         };
-        // The time of a whole run ends with its last verdict, although the listing may end later.
+        // A complete run is timed up to its last verdict, even if listing finishes later.
         let is_whole = self.stopped.is_none() && counts.finished() > 0;
         let summary = Summary {
             counts,
@@ -373,7 +375,8 @@ mod tests {
         }
     }
 
-    /// Starts a test on this machine and one on a peer, each with a deadline of 30 s, two seconds apart.
+    /// Starts a test on this machine and one on a peer, each with a deadline of 30 s, two seconds
+    /// apart.
     fn started(core: &mut AggregatorCore, begun: Moment) {
         for (test, place) in [(1, Place::Local), (2, Place::Peer("bob".into()))] {
             let id = CaseId(test);
@@ -641,7 +644,7 @@ mod tests {
             counts, skipped, ..
         } = summary(&mut core);
         assert_eq!(
-            (counts.passed(), counts.failed_as_expected, counts.failed()),
+            (counts.passed(), counts.known_failures, counts.failed()),
             (1, 2, 1)
         );
         assert_eq!(
@@ -682,7 +685,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_was_unable_gives_no_verdict() {
+    fn an_executor_error_gives_no_verdict() {
         let mut core = AggregatorCore::new(VerdictPolicy::default(), Instant::now());
         assert_eq!(
             verdict(

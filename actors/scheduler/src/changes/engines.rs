@@ -1,25 +1,27 @@
-//! The files of the engines of a run.
+//! Tracks the files that make up a run's engines.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use flotilla_store::engine::{survey, with_files_beside};
+use flotilla_store::engine::{requirements, with_files_beside};
 use flotilla_store::inputs::{StatCache, WatchedFile};
 
-/// A file, and the numbers of the programs that need it.
+/// A file, and the indices of the programs that need it.
 type EngineFile = (WatchedFile, Vec<usize>);
 
 /// The programs that run tests, and what they load.
 pub(super) struct WatchedEngines {
     programs: Vec<PathBuf>,
     beside: Vec<EngineFile>,
-    /// Libraries in other directories, except the system's. No test waits until they are found.
+    /// Non-system libraries in other directories. They are found in the background, so that tests
+    /// do not wait.
     elsewhere: OnceLock<Vec<EngineFile>>,
 }
 
 impl WatchedEngines {
-    /// Watches these programs from now on. `builtin` is the built-in shell, which loads nothing from its directory.
+    /// Starts watching these programs. `builtin` is the built-in shell, which loads nothing from
+    /// its directory.
     pub(super) fn from_now(programs: Vec<PathBuf>, builtin: &Path) -> Self {
         let beside = watched(&programs, |program| {
             if program == builtin {
@@ -36,11 +38,11 @@ impl WatchedEngines {
         }
     }
 
-    /// Finds the other libraries, and reads all files that the cache in this file does not know.
+    /// Finds the remaining libraries, and hashes every file that is not in `cache`.
     pub(super) fn read(&self, library_path: &[PathBuf], cache: Option<&Path>) {
         let libraries = |program: &PathBuf| {
             let found =
-                survey(std::slice::from_ref(program), library_path).unwrap_or_else(|error| {
+                requirements(std::slice::from_ref(program), library_path).unwrap_or_else(|error| {
                     log::debug!(
                         "the libraries of {} are not watched: {error}",
                         program.display()
@@ -67,11 +69,12 @@ impl WatchedEngines {
         }
     }
 
-    pub(super) fn are_several(&self) -> bool {
+    pub(super) fn has_multiple(&self) -> bool {
         self.programs.len() > 1
     }
 
-    /// Returns this engine's files. Any other program may start any engine, so it gets the files of all engines.
+    /// Returns the files of this engine. Any other program might start any engine, so the files of
+    /// all engines are returned for it.
     pub(super) fn files(
         &self,
         program: Option<&Path>,
@@ -89,7 +92,7 @@ impl WatchedEngines {
     }
 }
 
-/// Watches the files of all programs, each once.
+/// Starts watching the files of all programs, without duplicates.
 fn watched(programs: &[PathBuf], files_of: impl Fn(&PathBuf) -> Vec<PathBuf>) -> Vec<EngineFile> {
     let mut files: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
     for (number, program) in programs.iter().enumerate() {
@@ -103,7 +106,8 @@ fn watched(programs: &[PathBuf], files_of: impl Fn(&PathBuf) -> Vec<PathBuf>) ->
         .collect()
 }
 
-/// Whether a file beside a program is a library, or data that V8 loads. Other data may be the output of tests.
+/// Whether a file next to a program is a library or a data file that V8 loads. Other data files may
+/// be test output.
 fn is_engine_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     !(name.ends_with(".bin") || name.ends_with(".dat"))

@@ -8,16 +8,16 @@ use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
 use flotilla_store::inputs::{ScannedFile, WatchedFile};
 
-/// The number of bytes at the start of a file in which the paths of other files are looked for.
+/// How many leading bytes of a file are searched for the paths of other files.
 const MAX_SEARCHED_BYTES: u64 = 64 << 10;
 
 /// The inputs of a run, without its engines.
 pub struct WatchedInputs {
-    /// The root, without links, as in the paths of a scan.
+    /// The root with symlinks resolved, matching the paths of a scan.
     pub(super) root: PathBuf,
-    /// Each file, and the numbers of those that its text mentions.
+    /// Each file, and the indices of the files that it mentions.
     files: Vec<(WatchedFile, OnceLock<Vec<usize>>)>,
-    /// The first number of each path. Made when it is needed: no peer should wait for it.
+    /// The first index of each path. Built lazily, so that it does not delay peers.
     numbers: OnceLock<HashMap<PathBuf, usize>>,
 }
 
@@ -34,7 +34,7 @@ impl WatchedInputs {
         }
     }
 
-    /// Returns the number of each path.
+    /// Returns the index of each path.
     pub fn numbers(&self) -> &HashMap<PathBuf, usize> {
         let numbered = || self.files.iter().enumerate().rev();
         self.numbers.get_or_init(|| {
@@ -44,7 +44,7 @@ impl WatchedInputs {
         })
     }
 
-    /// Returns at most `size` files. Successive turns go through all files, again and again.
+    /// Returns at most `size` files. Successive values of `turn` cycle through all files.
     pub fn part(&self, turn: usize, size: usize) -> impl Iterator<Item = &WatchedFile> {
         let parts = self.files.len().div_ceil(size).max(1);
         let part = self
@@ -54,13 +54,13 @@ impl WatchedInputs {
             .enumerate()
             .skip(turn % parts * size)
             .take(size);
-        // A file with two places in the tree was scanned twice.
+        // A file that appears at two paths in the tree was scanned twice, so skip the duplicate.
         part.filter(|(number, file)| self.numbers().get(file.path()) == Some(number))
             .map(|(_, file)| file)
     }
 
-    /// Returns the paths of the files that a later scan lacks, or has with other content.
-    pub fn other_than(&self, later: &[ScannedFile]) -> Vec<PathBuf> {
+    /// Returns the paths of the files that are missing or different in a later scan.
+    pub fn changed_in(&self, later: &[ScannedFile]) -> Vec<PathBuf> {
         let later: HashMap<&Path, _> = later
             .iter()
             .map(|file| (&*file.path, file.digest))
@@ -70,13 +70,13 @@ impl WatchedInputs {
         other.map(|file| file.path().to_owned()).collect()
     }
 
-    /// Returns the file at this place, if it was scanned.
+    /// Returns the file at this root-relative path, if it was scanned.
     pub fn get(&self, place: &Path) -> Option<&WatchedFile> {
         Some(&self.files[self.number(place)?].0)
     }
 
-    /// Returns the files at these places, those that they mention, and so on. What a test loads or imports is in no
-    /// command.
+    /// Returns the files at these paths and, transitively, the files that they mention. The files
+    /// that a test loads or imports do not appear in its command.
     pub fn used<'a>(&self, places: impl Iterator<Item = &'a Path>) -> Vec<&WatchedFile> {
         let mut open: Vec<usize> = places.filter_map(|place| self.number(place)).collect();
         let mut used = BTreeSet::new();
@@ -100,14 +100,14 @@ impl WatchedInputs {
         self.numbers().get(&path).or_else(past_links).copied()
     }
 
-    /// Returns the files whose paths are words of this one, relative to it or to the root.
+    /// Returns the files whose paths appear in this file, relative either to it or to the root.
     fn mentioned_by(&self, file: &WatchedFile) -> Vec<usize> {
         let head = file.head(MAX_SEARCHED_BYTES).unwrap_or_default();
         let text = String::from_utf8_lossy(&head);
         let words = text.split(|char: char| !char.is_alphanumeric() && !"./_-".contains(char));
         let paths: BTreeSet<&str> = words.filter(|word| word.contains(['.', '/'])).collect();
         let bases = [&self.root, file.path().parent().unwrap_or(&self.root)];
-        // A leading slash follows a variable, as in `dir + "/a.js"`.
+        // Strip a leading slash, which usually follows a variable, as in `dir + "/a.js"`.
         let paths = paths
             .iter()
             .flat_map(|path| bases.map(|base| base.join(path.trim_start_matches('/'))));

@@ -1,8 +1,9 @@
-//! Which executor gets the waiting tests, and when the scheduler looks at all executors.
+//! Assigns queued tests to executors.
 //!
-//! A *sweep* offers tests to every executor and lets idle ones take over from busy ones. Its cost grows with the number
-//! of executors, so a large run sweeps at each tick, and otherwise once per as many inputs as it has executors. In
-//! between, only the executor that an input is about gets tests. The cost per lease is then the same at any size.
+//! A *sweep* offers tests to every executor and lets idle executors steal from busy ones. Its cost
+//! grows with the number of executors, so a run with many of them (N) only sweeps on every tick and
+//! after every N inputs. In between, tests are only assigned to the executor that an input
+//! concerns. This keeps the cost per lease constant.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,22 +15,23 @@ use super::executors::Executor;
 use super::table::{Constraint, Index};
 use super::{Effect, SchedulerCore};
 
-/// The most seconds that a test of known length waits at an executor. A longer test is leased only to a free slot, so that it
-/// starts on whichever machine has one first. That costs a round trip, which is little beside such a test.
+/// Maximum time in seconds that a test of known length should wait in an executor's queue. A longer
+/// test is only leased to a free slot, so that it starts on whichever machine has one first. The
+/// extra round trip is negligible for such a test.
 const MAX_QUEUE_SECONDS: f64 = 2.0;
 
 /// Whether there are enough tests to fill every queue.
 #[derive(Clone, Copy)]
 enum Supply {
     Plenty,
-    /// This many tests have no result, and all executors together finish this many a second.
+    /// `left` tests have no result yet, and all executors together finish `total_rate` per second.
     Short {
         left: f64,
         total_rate: f64,
     },
 }
 
-/// The number of leases that an executor may have. The one with the highest rate is served first.
+/// The number of leases that an executor may hold. Offers are filled in order of decreasing rate.
 struct Offer {
     id: ExecutorId,
     rate: f64,
@@ -37,9 +39,9 @@ struct Offer {
 }
 
 impl SchedulerCore {
-    /// Leases waiting tests to all executors. While there are plenty, each executor gets as many as its credit allows.
-    /// Towards the end it gets its share, by its rate, of all tests that are left, so that all executors finish at the
-    /// same time.
+    /// Leases queued tests to all executors. While tests are plentiful, each executor receives as
+    /// many as its credit allows. Towards the end, it receives a share of the remaining tests
+    /// proportional to its rate, so that all executors finish at the same time.
     pub(super) fn assign(&mut self, now: Instant) {
         let Some(supply) = self.supply(now) else {
             return;
@@ -52,7 +54,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Leases waiting tests to one executor, by the same rules.
+    /// Like [`Self::assign`], for a single executor.
     pub(super) fn assign_to(&mut self, now: Instant, id: ExecutorId) {
         if let Some(supply) = self.supply(now)
             && let Some(executor) = self.executors.get(id)
@@ -62,7 +64,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Returns `None` if no test waits.
+    /// Determines whether tests are plentiful or short. Returns `None` if no test is queued.
     fn supply(&mut self, now: Instant) -> Option<Supply> {
         let waiting = self.table.ready(|group| self.leases.is_free(group))
             + self.refusals.waiting()
@@ -75,8 +77,8 @@ impl SchedulerCore {
             .sweeps
             .credit
             .get_or_insert_with(|| all().map(|executor| executor.credit).sum());
-        // Supply is short once the executors could take half of what waits. While tests are still being found, it is
-        // enough that every queue can be filled once.
+        // Supply is short once the executors could take half of the queued tests. While listing is
+        // still in progress, it is enough to be able to fill every queue once.
         let plenty = waiting >= 2 * credit || (!self.all_found && waiting >= credit);
         self.near_the_end = !plenty;
         if plenty {
@@ -90,7 +92,8 @@ impl SchedulerCore {
         Some(Supply::Short { left, total_rate })
     }
 
-    /// Returns how many leases an executor may have; `None` if it gets no more for now.
+    /// Returns how many leases an executor may hold, or `None` if it should receive no more for
+    /// now.
     fn offer(
         &self,
         now: Instant,
@@ -102,15 +105,18 @@ impl SchedulerCore {
             return None;
         }
         let (rate, mut limit) = match supply {
-            // It gets only confirmations. All peers may be in doubt, and wait for one another.
+            // An executor in doubt only receives confirmations. It must accept those, since all
+            // peers may be in doubt and waiting for each other.
             _ if executor.in_doubt => (0.0, executor.slots() + executor.withdrawn),
             Supply::Plenty if self.wants_batch(executor) => (0.0, executor.credit),
             Supply::Plenty => return None,
             Supply::Short { left, total_rate } => {
                 let rate = executor.rate(now, self.typical.seconds());
-                // The total may be from before this executor was usable.
+                // The cached total may predate this executor becoming usable, so raise it to at
+                // least this executor's rate.
                 let share = (left * rate / total_rate.max(rate)).ceil() as usize;
-                // However small its share, an executor fills its slots. Withdrawn leases take up credit, but no time.
+                // However small its share, an executor fills its slots. Withdrawn leases take up
+                // credit, but no time.
                 let wanted = share.max(executor.slots()) + executor.withdrawn;
                 (rate, wanted.min(executor.credit))
             }
@@ -123,12 +129,13 @@ impl SchedulerCore {
         Some(Offer { id, rate, limit })
     }
 
-    /// Whether an executor with credit is ready for a batch: several leases at once are fewer messages.
+    /// Whether an executor with spare credit should receive leases now. Batching leases reduces the
+    /// number of messages.
     fn wants_batch(&self, executor: &Executor) -> bool {
         let free = executor.credit.saturating_sub(executor.leased);
         let is_low = executor.leased <= executor.slots();
         let confirms = executor.is_local() && self.confirmations.waiting() > 0;
-        // Others wait for such a test, so that it waits for no batch.
+        // Other tests are blocked by a constrained test, so don't delay it for batching.
         let may = |constraint: Constraint| executor.may_have(constraint, &self.leases);
         is_low || confirms || free >= executor.credit / 4 || self.table.has_constrained(may)
     }
@@ -143,24 +150,26 @@ impl SchedulerCore {
             if self.confirm_next(now, id, is_full) {
                 continue;
             }
-            if is_full || is_in_doubt || self.is_being_emptied(id) {
+            if is_full || is_in_doubt || self.is_draining(id) {
                 return;
             }
-            // Reruns that decide whether the run goes on come before new tests. Other reruns come after all of them.
+            // Reruns that decide whether the run continues go before new tests. Other reruns go
+            // after all of them.
             if self.reruns_are_urgent() && self.run_again(now, id) {
                 continue;
             }
-            // A test that few executors may run goes before those that any of them can take.
+            // Prefer a test that few executors can run over those that any executor can.
             let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {
                 if !self.table.has_plain() && self.run_again(now, id) {
                     continue;
                 }
                 return;
             };
-            if self.may_risk(now, id, index) {
+            if self.strikes_allow(now, id, index) {
                 self.lease(now, id, index, self.why_next(index));
             } else {
-                // The test is a suspect. It leaves the table, where it would block the tests behind it.
+                // The test is a suspect. Move it out of the table, where it would block the tests
+                // behind it.
                 self.refusals.wait(index);
             }
         }
@@ -187,7 +196,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Takes out the next test for this executor.
+    /// Dequeues the next test for this executor.
     fn next_waiting(&mut self, id: ExecutorId) -> Option<Index> {
         let executors = &self.executors;
         let leases = &self.leases;
@@ -197,17 +206,20 @@ impl SchedulerCore {
                 .iter()
                 .any(|(other, executor)| other != id && executor.is_idle())
         };
-        // The longest tests go first, so those ahead of the next one are at least as long. A free slot makes this infinite.
+        // The longest tests go first, so each test already queued on the executor is at least as
+        // long as the next one, and the wait is at least that length times the rounds ahead. With a
+        // free slot, the limit is infinite.
         let max_seconds = MAX_QUEUE_SECONDS / executor.rounds_ahead() as f64;
         let may = |constraint: Constraint| {
-            // No other executor could take over a test of a group that waits here.
+            // A group's test cannot simply be stolen once it is queued on this executor, so leave
+            // it to an idle executor if there is one.
             let starts_soon = || constraint.group.is_none() || executor.is_idle() || !others_idle();
             executor.may_have(constraint, leases) && starts_soon()
         };
         self.table.next(may, max_seconds)
     }
 
-    /// Whether this executor may run this test beside the tests that are leased.
+    /// Whether this executor may run this test alongside the tests that are already leased.
     pub(super) fn is_allowed(&self, id: ExecutorId, index: Index) -> bool {
         let constraint = self.table.constraint(index);
         self.executors
@@ -215,19 +227,21 @@ impl SchedulerCore {
             .is_some_and(|executor| executor.may_have(constraint, &self.leases))
     }
 
-    /// Takes out the next test that not every executor may run, if this one may run it.
+    /// Dequeues the first test that this executor may run, among those that other executors failed
+    /// to run, the suspects, and those pinned to this machine.
     fn next_refused(&mut self, now: Instant, executor: ExecutorId) -> Option<Index> {
         let may = |index: Index| {
             self.is_allowed(executor, index)
-                && !self.has_failed_to_run(executor, index)
-                && self.may_risk(now, executor, index)
+                && !self.is_barred_from(executor, index)
+                && self.strikes_allow(now, executor, index)
         };
         let index = self.refusals.first(may)?;
         self.refusals.leased(index);
         Some(index)
     }
 
-    /// Leases a test to an executor. The order, and the event that explains it, are sent at the end of the input.
+    /// Leases a test to an executor. The order and its explanatory event are sent once the current
+    /// input has been handled.
     pub(super) fn lease(
         &mut self,
         now: Instant,
@@ -239,13 +253,14 @@ impl SchedulerCore {
         let constraint = self.table.constraint(index);
         let (lease, attempt) = self.leases.add(now, id, index, constraint.group);
         log::debug!("{lease:?} gives {test:?} to {id:?} as attempt {attempt}: {why:?}");
-        let alone = self.reruns.wants_solitude(index);
+        let alone = self.reruns.must_run_alone(index);
         let isolated = alone || self.needs_isolation(id, index);
         if let Some(executor) = self.executors.get_mut(id) {
             executor.isolated = isolated && executor.leased == 0;
             executor.count_lease(now, constraint);
         }
-        // An urgent test passes those that wait at the executor, so a likely failure must be urgent too.
+        // Only urgent tests jump the executor's queue, so prioritised tests such as likely failures
+        // must be marked urgent too.
         let is_early = self.table.priority(index).is_some();
         let urgent = is_early || (constraint.excludes_others() && !self.table.keeps_order());
         let order = Lease {
@@ -257,7 +272,8 @@ impl SchedulerCore {
         };
         self.outbox.assignments.entry(id).or_default().push(order);
         let place = self.executors.place(id);
-        // For reporters, a test is over with its verdict, even if that is audited.
+        // Reporters consider a test finished once it has a verdict, so don't report the placement
+        // of an audit.
         if !self.table.is_done(index) {
             self.outbox.placements.push(Placement {
                 test,
@@ -280,8 +296,8 @@ pub(super) fn taken_back(from: Place, reason: &str) -> Why {
     }
 }
 
-/// The orders that follow from one input. They are collected while the input is handled and sent at its end, as one
-/// message of each kind for each executor.
+/// The orders produced by one input. They are buffered while the input is handled, and then sent as
+/// one message of each kind per executor.
 #[derive(Default)]
 pub(super) struct Outbox {
     withdrawals: BTreeMap<ExecutorId, Vec<LeaseId>>,
@@ -300,7 +316,8 @@ impl Outbox {
         self.withdrawals.remove(&executor);
     }
 
-    /// Turns all that was collected into effects. Withdrawals come first, since they make room for the assignments.
+    /// Converts the buffered orders to effects. Withdrawals come first, since they make room for
+    /// the assignments.
     pub(super) fn flush(&mut self, effects: &mut Vec<Effect>) {
         for (executor, leases) in std::mem::take(&mut self.withdrawals) {
             effects.push(Effect::Withdraw { executor, leases });
@@ -317,19 +334,19 @@ impl Outbox {
 /// Up to this many executors, each input is followed by a sweep.
 pub(super) const MAX_ALWAYS_SWEPT: usize = 16;
 
-/// The time of the next sweep, and sums over all executors that hold until then.
+/// Tracks when the next sweep is due, and caches sums over all executors until then.
 #[derive(Default)]
 pub(super) struct Sweeps {
     /// The weight of the inputs since the last sweep.
     since_last: usize,
-    /// The sum of all credits, once it was needed.
+    /// The sum of all credits, computed on first use.
     credit: Option<usize>,
-    /// The sum of the rates of all usable executors, likewise.
+    /// The sum of the rates of all usable executors, computed on first use.
     rate: Option<f64>,
 }
 
 impl Sweeps {
-    /// Counts an input as `weight` inputs. Returns whether a sweep follows it.
+    /// Counts an input with the given `weight`. Returns whether a sweep is due.
     pub(super) fn is_due(&mut self, weight: usize, executors: usize) -> bool {
         self.since_last = self.since_last.saturating_add(weight);
         let due = executors <= MAX_ALWAYS_SWEPT || self.since_last >= executors;

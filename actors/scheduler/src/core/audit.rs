@@ -1,10 +1,11 @@
-//! What becomes of the results of a peer that was overruled too often.
+//! Re-checks the results of a peer that has been overruled too often.
 //!
-//! Results that are still held are dropped, and their tests run again. Verdicts cannot be taken back, since they are on
-//! the screen and in logs. So they are *audited*: each of these tests runs on another machine. If that reproduces the
-//! verdict, it stands. If one cannot be reproduced, or the run stops before, the whole run is invalid.
+//! Results that are still held are dropped, and their tests are run again. Verdicts cannot be
+//! retracted, since they are already on the screen and in logs, so they are *audited* instead: each
+//! of these tests is run on another machine. If that reproduces the verdict, it stands. If any
+//! verdict cannot be reproduced, or the run stops before its audit, the whole run is invalid.
 //!
-//! A peer that was the only machine for a while is audited in part once a second one joins.
+//! A peer that was the only machine for a while is partially audited once a second machine joins.
 
 use flotilla_messages::{EventKind, Place, StopReason};
 
@@ -18,18 +19,18 @@ use super::table::Index;
 use super::trust::{FIRST_CONFIRMED, MAX_DIFFERENCES};
 use crate::aggregator::{AggregatorMsg, Attempt};
 
-/// A verdict is wrong if this many attempts do not reproduce it. A few are not enough: an audit can have thousands of tests, and
-/// some are flaky.
+/// A verdict is considered wrong if this many attempts fail to reproduce it. A few would not be
+/// enough, because an audit can cover thousands of tests and some of them are flaky.
 const MAX_ATTEMPTS: usize = 12;
 
 impl SchedulerCore {
-    /// Remembers whose word a verdict rests on.
+    /// Records which peer a verdict depends on, in case it has to be audited later.
     pub(super) fn note_verdict(&mut self, index: Index, attempt: &Attempt) {
         self.trust.has_quick_tests |= attempt.duration() <= MAX_PROLONGATION;
-        self.rest_on(&attempt.place, index, Class::of(attempt));
+        self.attribute_to(&attempt.place, index, Class::of(attempt));
     }
 
-    fn rest_on(&mut self, place: &Place, index: Index, class: Class) {
+    fn attribute_to(&mut self, place: &Place, index: Index, class: Class) {
         let Place::Peer(peer) = place else {
             return;
         };
@@ -37,7 +38,7 @@ impl SchedulerCore {
         if !record.is_discredited() {
             record.verdicts.push((index, class));
         } else if let Some(witness) = self.confirmations.witnesses.remove(&index) {
-            self.rest_on(&witness, index, class);
+            self.attribute_to(&witness, index, class);
         } else {
             self.audit(peer, index, class);
         }
@@ -49,15 +50,17 @@ impl SchedulerCore {
         self.queue_confirmation(index);
     }
 
-    /// Audits what would have been confirmed of the peers that were alone, if another machine is there now.
-    pub(super) fn audit_those_once_alone(&mut self) {
+    /// Audits the results that went unconfirmed because their peer was the only machine, if another
+    /// machine has since joined.
+    pub(super) fn audit_unchecked_peers(&mut self) {
         for peer in self.trust.once_alone() {
             let place = Place::Peer(peer.clone());
             let is_other = |executor: &Executor| executor.place != place && executor.credit > 0;
             if !self.executors.working().any(is_other) {
                 continue;
             }
-            // If the peer is still there, its next passes are confirmed instead.
+            // Audit the first few passes of a peer that has left. If it is still connected, its
+            // next passes are confirmed instead.
             let has_left = self.executors.belonging_to(&peer).is_empty();
             let mut passes = if has_left { FIRST_CONFIRMED } else { 0 };
             let record = self.trust.of(&peer);
@@ -68,13 +71,14 @@ impl SchedulerCore {
                     passes -= usize::from(class == Class::Expected);
                     self.audit(&peer, index, class);
                 } else {
-                    self.rest_on(&place, index, class);
+                    self.attribute_to(&place, index, class);
                 }
             }
         }
     }
 
-    /// Handles a result of a peer that was overruled.
+    /// Records that a peer's result was overruled, and quarantines the peer if that has happened
+    /// too often.
     pub(super) fn overrule(&mut self, peer: &str, effects: &mut Vec<Effect>) {
         let record = self.trust.of(peer);
         record.count_difference();
@@ -88,17 +92,17 @@ impl SchedulerCore {
         self.drop_held_results(peer, effects);
         if !verdicts.is_empty() {
             effects.push(Effect::notice(format!(
-                "checking the verdicts from {peer} on other machines: {}",
+                "rechecking results from {peer} on other machines ({} in total)",
                 verdicts.len()
             )));
         }
         let place = Place::Peer(peer.to_owned());
         for (index, class) in verdicts {
-            self.rest_on(&place, index, class);
+            self.attribute_to(&place, index, class);
         }
     }
 
-    /// Drops the results of a peer that have not counted yet. A test that has no other result runs again.
+    /// Drops a peer's held results. Tests that have no other result are run again.
     fn drop_held_results(&mut self, peer: &str, effects: &mut Vec<Effect>) {
         let place = Place::Peer(peer.to_owned());
         let mut emptied = Vec::new();
@@ -111,7 +115,7 @@ impl SchedulerCore {
         }
         for (index, lease) in emptied {
             self.close_confirmation(index);
-            // A lease that was to confirm the result goes on as an ordinary one.
+            // A pending confirmation lease continues as an ordinary lease.
             let leased = lease.and_then(|lease| self.leases.get(lease));
             let runs_on = leased.map(|leased| self.executors.place(leased.executor));
             if runs_on.is_none() {
@@ -123,19 +127,20 @@ impl SchedulerCore {
         self.confirmations.drop_closed();
     }
 
-    /// Looks at an audit after a new result has come.
+    /// Re-evaluates an audit after a new result.
     pub(super) fn continue_audit(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(audit) = self.confirmations.open.get(&index) else {
             return;
         };
         let (ballot, class) = (&audit.ballot, audit.class);
-        // One other peer may be the wrong one itself, so its word counts only when no further machine has come.
+        // A single auditing peer may itself be wrong, so its results alone only fail the audit once
+        // no other machine is available.
         let first = ballot.results.first().map(|result| &result.place);
         let is_independent =
             |result: &Attempt| result.place == Place::Local || Some(&result.place) != first;
         if let Some(place) = self.reproduced_on(index, audit).cloned() {
             self.close_confirmation(index);
-            self.rest_on(&place, index, class);
+            self.attribute_to(&place, index, class);
         } else if ballot.results.len() >= MAX_ATTEMPTS && ballot.results.iter().any(is_independent)
         {
             self.fail_audit(index, effects);
@@ -146,8 +151,9 @@ impl SchedulerCore {
 
     /// Returns a machine that has reproduced the verdict of an audit convincingly.
     ///
-    /// A peer that has gone bad since it earned its trust would reproduce every false failure. So a failure needs a second peer
-    /// if there is one, unless the first has also passed the test, which shows that it is flaky.
+    /// A peer that broke after earning trust would reproduce every false failure. A failure
+    /// therefore needs a second peer if one is available, unless the first has also passed the
+    /// test, which shows that the test is flaky.
     fn reproduced_on<'a>(&self, index: Index, audit: &'a Confirmation) -> Option<&'a Place> {
         let agreeing = audit.ballot.places(audit.class);
         let place = *agreeing.last()?;
@@ -166,7 +172,8 @@ impl SchedulerCore {
         (is_convincing || (is_only_auditor && !is_contradicted)).then_some(place)
     }
 
-    /// Handles a verdict that was not reproduced. Of a peer that is not discredited yet, it may be that of a flaky test.
+    /// Handles a verdict that could not be reproduced. If the peer has not been discredited yet,
+    /// the test may just be flaky, so this only counts as one difference.
     pub(super) fn fail_audit(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(audit) = self.confirmations.open.get(&index) else {
             return;
@@ -201,12 +208,12 @@ impl SchedulerCore {
         let evidence = if let Some(last) = worst.ballot.results.last()
             && let Some(case) = last.ending.case()
         {
-            format!("{} ends differently on {}", case.name, last.place)
+            format!("{} has a different result on {}", case.name, last.place)
         } else {
             format!("{} could not be checked", audits.count())
         };
         let cause = format!(
-            "{peer} disagrees with other machines, and some of its results had counted already: {evidence}; run again without {peer}"
+            "{peer} disagrees with other machines, and some of its results were already accepted: {evidence}; run again without {peer}"
         );
         effects.push(Effect::notice(cause.clone()));
         effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));

@@ -1,13 +1,15 @@
-//! The results that different machines have for one test, and which of them counts.
+//! Collects the results of one test from different machines, and decides between them.
 
 use flotilla_messages::Place;
 
 use crate::aggregator::Attempt;
 
-/// The most peers that must agree on a result. More would cost much for each flaky test in a large pool.
+/// Maximum number of peers that must agree on a result. A larger quorum would make every flaky test
+/// expensive in a large pool.
 const MAX_QUORUM: usize = 3;
 
-/// What two machines must have in common to agree. A crash and a timeout agree if both are unexpected.
+/// The granularity at which results are compared. For example, a crash and a timeout agree if both
+/// are unexpected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Class {
     Expected,
@@ -52,8 +54,8 @@ impl Ballot {
         results.position(|result| Class::of(result) == class)
     }
 
-    /// Returns the class of all results; `None` if they disagree. A peer that skips a test contradicts nobody: it may lack
-    /// what the test needs.
+    /// Returns the class shared by all results, or `None` if they disagree. A skip contradicts
+    /// nothing, since the peer may just lack what the test needs.
     pub(super) fn common_class(&self) -> Option<Class> {
         match (self.first(Class::Expected), self.first(Class::Unexpected)) {
             (Some(_), Some(_)) => None,
@@ -63,10 +65,11 @@ impl Ballot {
         }
     }
 
-    /// Returns the class on which enough peers agree, if this machine cannot run the test and `peers` can.
+    /// Returns the class that enough peers agree on, for a test that this machine cannot run.
+    /// `peers` is the number of peers that can run it.
     ///
-    /// Two are enough for a test that ends as expected on both. Everything else needs a majority, since two machines are
-    /// often broken in the same way.
+    /// Two agreeing peers are enough for an undisputed expected result. Everything else needs a
+    /// majority, since two machines are often broken in the same way.
     pub(super) fn majority(&self, peers: usize) -> Option<Class> {
         let quorum = (peers / 2 + 1).clamp(2, MAX_QUORUM);
         let has_votes = |class, needed| (self.places(class).len() >= needed).then_some(class);
@@ -77,7 +80,7 @@ impl Ballot {
         }
     }
 
-    /// Returns the places that have a result of this class, each once.
+    /// Returns the distinct places that have a result of this class.
     pub(super) fn places(&self, class: Class) -> Vec<&Place> {
         let mut places = Vec::new();
         for result in &self.results {
@@ -95,7 +98,7 @@ impl Ballot {
             Vec::from_iter(places.iter().map(ToString::to_string)).join(" and ")
         };
         format!(
-            "the machines disagree, and there is no other to decide: the result is as expected on {}, but not on {}",
+            "the machines disagree, and no other can break the tie: the result is as expected on {}, but not on {}",
             names(Class::Expected),
             names(Class::Unexpected)
         )

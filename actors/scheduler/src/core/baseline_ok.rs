@@ -1,8 +1,10 @@
-//! `--baseline-ok`: failures that the baseline has too are excused, but only once the baseline has passed a test.
+//! Implements `--baseline-ok`: failures that also occur on the baseline are tolerated, but only
+//! once the baseline has passed a test.
 //!
-//! A baseline that can run no test fails each in some way, and so would excuse every test that happens to fail in that
-//! way here. This machine's pool therefore tries it on tests that have just passed. A verdict cannot be taken back, so
-//! those that need an excuse wait for the result.
+//! A completely broken baseline fails every test, so any test that happened to fail in the same way
+//! here would be tolerated. To rule this out, the local pool checks the baseline against tests that
+//! have just passed. Verdicts cannot be retracted, so those that depend on the baseline are held
+//! until this check is complete.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -22,35 +24,36 @@ pub(super) struct PendingVerdict {
     pub(super) refuted: Option<Box<Attempt>>,
 }
 
-/// Whether the baseline may excuse failures.
+/// Whether the baseline can be trusted to justify tolerating failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
-    /// The run has no `--baseline-ok`.
-    NotAsked,
-    /// The baseline has passed no test so far.
+enum BaselineState {
+    /// `--baseline-ok` was not specified.
+    Disabled,
+    /// The baseline has not passed a test yet.
     Checking,
     Accepted,
-    /// The baseline was refused, or the run was stopped while it was on trial.
+    /// The baseline was rejected, or the run was stopped before the check completed.
     Unaccepted,
 }
 
-/// The trial of the baseline, and the verdicts that wait for its end.
+/// The state of the baseline check, and the verdicts that are waiting for it.
 pub(super) struct BaselineOk {
-    standing: Standing,
+    state: BaselineState,
     /// The tests that pass here and fail on the baseline, each with the reason.
     failed_checks: Vec<String>,
     waiting: Vec<PendingVerdict>,
-    /// For each program, the number of its tests that passed on peers and run here again, for the sake of a trial.
+    /// For each program, how many tests that passed on peers have been rerun locally for a baseline
+    /// check.
     reclaimed: BTreeMap<Program, u32>,
 }
 
 impl BaselineOk {
     pub(super) fn new(baseline_ok: bool) -> Self {
         Self {
-            standing: if baseline_ok {
-                Standing::Checking
+            state: if baseline_ok {
+                BaselineState::Checking
             } else {
-                Standing::NotAsked
+                BaselineState::Disabled
             },
             failed_checks: Vec::new(),
             waiting: Vec::new(),
@@ -58,32 +61,34 @@ impl BaselineOk {
         }
     }
 
-    /// Whether this attempt is a failure that an accepted baseline excuses. It is not worth a rerun.
+    /// Whether this failure would be tolerated once the baseline is accepted, so that there is no
+    /// point in rerunning it.
     pub(super) fn covers(&self, attempt: &Attempt) -> bool {
-        self.standing != Standing::NotAsked && attempt.fails_on_baseline_too()
+        self.state != BaselineState::Disabled && attempt.fails_on_baseline_too()
     }
 
-    /// Notes how the baseline did on a test that passes here.
-    pub(super) fn note(&mut self, baseline_check: BaselineCheck) {
-        if self.standing != Standing::Checking {
+    /// Records the baseline's result for a test that passes here.
+    pub(super) fn note(&mut self, check: BaselineCheck) {
+        if self.state != BaselineState::Checking {
             return;
         }
-        match baseline_check {
-            BaselineCheck::Passed => self.standing = Standing::Accepted,
+        match check {
+            BaselineCheck::Passed => self.state = BaselineState::Accepted,
             BaselineCheck::Failed(why) => self.failed_checks.push(why),
         }
     }
 
-    /// Decides whether the test of a peer's attempt must run on this machine as well. Only this machine has the
-    /// baseline, and it might otherwise get no test that passes.
+    /// Decides whether a test that ran on a peer must also run locally. Only this machine has the
+    /// baseline, and it might otherwise never receive a passing test to check it with.
     pub(super) fn reclaim(&mut self, attempt: &Attempt) -> bool {
         let LeaseResult::Judged(judged) = &attempt.ending else {
             return false;
         };
-        if self.standing != Standing::Checking || judged.run.judgement.outcome != Outcome::Pass {
+        if self.state != BaselineState::Checking || judged.run.judgement.outcome != Outcome::Pass {
             return false;
         }
-        // The baseline may lack a program. Its tests then give no trials, and must not keep out those of the others.
+        // Count per program: the baseline may lack a program, whose tests then yield no checks and
+        // must not use up the budget of the others.
         let reclaimed = self.reclaimed.entry(judged.case.program.clone());
         let count = reclaimed.or_default();
         *count += 1;
@@ -92,8 +97,9 @@ impl BaselineOk {
 }
 
 impl SchedulerCore {
-    /// Gives a verdict, with its excuse if it has one. Keeps it back while the baseline that would excuse it is on trial.
-    pub(super) fn tolerate_and_give(
+    /// Issues a verdict, tolerating the failure if the baseline shares it. Holds the verdict back
+    /// while the baseline is still being checked.
+    pub(super) fn issue_or_hold_verdict(
         &mut self,
         mut verdict: PendingVerdict,
         effects: &mut Vec<Effect>,
@@ -101,13 +107,13 @@ impl SchedulerCore {
         if verdict.attempt.fails_on_baseline_too()
             && let LeaseResult::Judged(judged) = &mut verdict.attempt.ending
         {
-            match self.baseline_ok.standing {
-                Standing::NotAsked => {}
-                Standing::Accepted => judged.tolerate(),
-                Standing::Unaccepted => {
+            match self.baseline_ok.state {
+                BaselineState::Disabled => {}
+                BaselineState::Accepted => judged.tolerate(),
+                BaselineState::Unaccepted => {
                     judged.run.output.diagnosis_mut().baseline = Some(Comparison::Unaccepted);
                 }
-                Standing::Checking => {
+                BaselineState::Checking => {
                     // Displays would otherwise show the test as running, and after a while as slow.
                     effects.push(Effect::Tell(AggregatorMsg::Left {
                         test: verdict.test,
@@ -127,18 +133,20 @@ impl SchedulerCore {
         );
     }
 
-    /// Ends the trial of the baseline if no more is to be learned, and gives the verdicts that have waited for that.
+    /// Concludes the baseline check if no more evidence is coming, and issues the verdicts that
+    /// were waiting for it.
     pub(super) fn release_held_failures(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.baseline_ok.standing == Standing::Checking {
+        if self.baseline_ok.state == BaselineState::Checking {
             let failed = self.baseline_ok.failed_checks.len();
             if self.ending.has_begun() {
-                self.baseline_ok.standing = Standing::Unaccepted;
+                self.baseline_ok.state = BaselineState::Unaccepted;
             } else if failed >= Baseline::MAX_CHECKS as usize || (failed > 0 && self.is_complete())
             {
-                self.refuse_baseline(now, effects);
+                self.reject_baseline(now, effects);
             } else if self.is_complete() {
-                // Nothing speaks against the baseline. This is what happens when only the failed tests are selected.
-                self.baseline_ok.standing = Standing::Accepted;
+                // There is no evidence against the baseline. This happens when only failing tests
+                // are selected.
+                self.baseline_ok.state = BaselineState::Accepted;
                 if !self.baseline_ok.waiting.is_empty() {
                     let text =
                         "the baseline was not checked, because none of its tests has passed here";
@@ -149,15 +157,15 @@ impl SchedulerCore {
             }
         }
         for verdict in std::mem::take(&mut self.baseline_ok.waiting) {
-            self.tolerate_and_give(verdict, effects);
+            self.issue_or_hold_verdict(verdict, effects);
         }
     }
 
-    fn refuse_baseline(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        self.baseline_ok.standing = Standing::Unaccepted;
+    fn reject_baseline(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        self.baseline_ok.state = BaselineState::Unaccepted;
         let failed = &self.baseline_ok.failed_checks;
         let cause = format!(
-            "the baseline is refused: it fails each test that passes here and was tried on it ({} of {0}), such as {}",
+            "the baseline was rejected: it failed every passing test that it was checked against ({} of {0}), such as {}",
             failed.len(),
             failed.first().map_or("", String::as_str),
         );

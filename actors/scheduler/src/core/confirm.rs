@@ -1,7 +1,7 @@
-//! Confirmation of results: some results of each peer are held until another machine has run the test too.
+//! Cross-checks peers by holding some of their results until another machine has run the same test.
 //!
-//! `trust` chooses these results. If this machine can run the test, its result decides; otherwise the peers vote, see
-//! `ballot`. A peer that is overruled too often is discredited, see `audit`.
+//! `trust` selects these results. If this machine can run the test, its result decides; otherwise
+//! the peers vote (see `ballot`). A peer that is overruled too often is discredited (see `audit`).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -20,14 +20,17 @@ use super::trust::{Confirmer, TrackRecord};
 use crate::aggregator::Attempt;
 use crate::options::ConfirmFailures;
 
-/// An expected result that took longer than this is no sample once no test waits: the run would be longer by as much.
+/// Once the queue is empty, expected results that took longer than this are not sampled, because
+/// confirming them would delay the end of the run by as much.
 pub(super) const MAX_PROLONGATION: Duration = Duration::from_secs(2);
-/// How often each peer runs a test on which they disagree, besides its `--retries`. The second time can show that the test is
-/// flaky.
+/// How many times each peer runs a disputed test, in addition to the test's `--retries`. The second
+/// round can reveal that the test is flaky.
 const MAX_ROUNDS: usize = 2;
-/// An executor looks at this many waiting confirmations, so that a long queue for another one costs little.
+/// How many queued confirmations are scanned per executor, so that a long queue meant for another
+/// executor stays cheap.
 const MAX_SCANNED: usize = 128;
-/// With this many waiting confirmations, this machine cannot keep up, and peers help with the samples of unexpected results.
+/// With this many confirmations queued, this machine cannot keep up, so peers help to confirm the
+/// sampled unexpected results.
 const MAX_BACKLOG: usize = 16;
 
 /// Why a test runs on another machine.
@@ -35,29 +38,30 @@ const MAX_BACKLOG: usize = 16;
 pub(super) enum Purpose {
     /// To confirm a result that is held.
     Confirm(Confirmer),
-    /// To try the baseline, which only this machine has, on a test that has passed.
+    /// To check the baseline, which only this machine has, against a test that has passed.
     TryBaseline,
-    /// To reproduce a verdict from a peer that has been discredited since, or that was alone.
+    /// To reproduce a verdict from a peer that has since been discredited, or that was the only
+    /// machine.
     Audit,
 }
 
-/// A result of a peer that is in question.
+/// A peer's result that is being cross-checked.
 pub(super) struct Confirmation {
     pub(super) purpose: Purpose,
     /// The peer, and the class of its result.
     pub(super) peer: String,
     pub(super) class: Class,
-    /// The results so far. Those of an audit do not include the one in question.
+    /// The results so far. For an audit, this excludes the result being audited.
     pub(super) ballot: Ballot,
-    /// The lease that is to give the next result.
+    /// The lease that will produce the next result.
     pub(super) lease: Option<LeaseId>,
-    /// The number of results that a peer may contribute.
+    /// How many results each peer may contribute.
     rounds: usize,
-    /// The most that this number may grow to.
+    /// The upper bound for `rounds`.
     max_rounds: usize,
-    /// The executors that had a lease for it, and gave no result.
+    /// Executors that were leased this confirmation but produced no result.
     excluded: Vec<ExecutorId>,
-    /// Whether it counts as [open](TrackRecord::open) for the peer.
+    /// Whether this confirmation is included in the peer's [open](TrackRecord::open) count.
     is_counted: bool,
 }
 
@@ -76,7 +80,8 @@ impl Confirmation {
         }
     }
 
-    /// Whether a reliable peer can stand in for this machine: nothing has gone wrong so far.
+    /// Whether a reliable peer can confirm this in place of this machine, because nothing has gone
+    /// wrong so far.
     fn is_routine(&self) -> bool {
         let results = self.ballot.results.len();
         self.excluded.is_empty()
@@ -87,29 +92,32 @@ impl Confirmation {
             }
     }
 
-    /// Whether the results so far can count if nobody confirms them.
+    /// Whether the results so far can be accepted even if no machine confirms them.
     fn is_undisputed(&self) -> bool {
         self.purpose != Purpose::Audit && self.ballot.common_class().is_some()
     }
 }
 
-/// All results that are in question. Each has a lease, or is in one of the three queues.
+/// All open confirmations. Each one is either leased or in one of the three queues.
 #[derive(Default)]
 pub(super) struct Confirmations {
     pub(super) open: BTreeMap<Index, Confirmation>,
-    /// Those that an executor of the run may take.
+    /// Confirmations that some executor can take.
     to_lease: VecDeque<Index>,
-    /// Undisputed ones that no executor may take. They wait only while another peer is joining.
+    /// Undisputed confirmations that no executor can take. They are only held while another peer is
+    /// joining.
     awaiting: Vec<Index>,
-    /// The others that no executor may take. They wait until nothing else is left to do.
+    /// Disputed confirmations that no executor can take. They are held until all other work is
+    /// done.
     undecided: Vec<Index>,
-    /// Whether executors have come or gone since the queues were filled.
+    /// Whether executors have joined or left since the queues were filled.
     is_stale: bool,
-    /// For each test whose result from a peer was confirmed, a machine that has confirmed it.
+    /// For each confirmed result, a machine that confirmed it.
     pub(super) witnesses: BTreeMap<Index, Place>,
     /// Whether a verdict has turned out to be wrong. Its audit stays open, and is in no queue.
     pub(super) has_failed_audit: bool,
-    /// Whether a result has counted because no other machine was there, and whether any was compared.
+    /// Whether any result was accepted unconfirmed for lack of a second machine (`any_released`),
+    /// and whether any was cross-checked (`any_compared`).
     any_released: bool,
     any_compared: bool,
 }
@@ -123,17 +131,17 @@ impl Confirmations {
         self.open.is_empty()
     }
 
-    /// Returns the number of those that wait for a lease.
+    /// Returns the number of confirmations waiting for a lease.
     pub(super) fn waiting(&self) -> usize {
         self.to_lease.len()
     }
 
-    /// Records that an executor has come or gone.
+    /// Records that an executor has joined or left.
     pub(super) fn executors_changed(&mut self) {
         self.is_stale = true;
     }
 
-    /// Takes confirmations that were closed out of the queues, and has the others queued anew.
+    /// Removes closed confirmations from the queues, and marks the rest for requeueing.
     pub(super) fn drop_closed(&mut self) {
         let is_open = |index: &Index| self.open.contains_key(index);
         self.to_lease.retain(is_open);
@@ -142,8 +150,8 @@ impl Confirmations {
         self.is_stale = true;
     }
 
-    /// Whether results were to be confirmed, and none could be.
-    pub(super) fn none_was_possible(&self) -> bool {
+    /// Whether results needed confirming, but none could be confirmed.
+    pub(super) fn nothing_was_cross_checked(&self) -> bool {
         self.any_released && !self.any_compared
     }
 }
@@ -186,7 +194,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Decides whether a result of a peer is held.
+    /// Decides whether to hold a peer's result, and why.
     fn purpose_of_confirmation(
         &mut self,
         index: Index,
@@ -202,7 +210,8 @@ impl SchedulerCore {
         let runs_locally = self.runs_locally(index);
         let is_last = self.all_found && self.table.waiting() == 0;
         let confirmer = match Class::of(attempt) {
-            // A rerun would call the test flaky if the failure is the peer's fault.
+            // Confirm locally: the peer's confinement may be the cause, and if the peer is at
+            // fault, a rerun would wrongly mark the test as flaky.
             Class::Unexpected
                 if attempt.denial().is_some() || self.reruns.count_for(attempt) > 0 =>
             {
@@ -212,7 +221,8 @@ impl SchedulerCore {
                 let is_behind = self.confirmations.waiting() >= MAX_BACKLOG;
                 self.trust.sample_unexpected(peer, is_behind)
             }
-            // The peer may lack what the test needs, and a skip would leave the run green.
+            // Always confirm a skip: the peer may just lack what the test needs, which would go
+            // unnoticed because skips don't fail the run.
             Class::Skipped if runs_locally => Some(Confirmer::ThisMachine),
             Class::Expected if runs_locally && self.baseline_ok.reclaim(attempt) => {
                 return Some(Purpose::TryBaseline);
@@ -235,7 +245,8 @@ impl SchedulerCore {
         );
         self.leases.count_attempt(index, attempt.number);
         confirmation.ballot.results.push(attempt);
-        // A copy that this machine has already serves as the confirmation. All others are of no more use.
+        // A copy that is already leased to this machine serves as the confirmation. All other
+        // copies are withdrawn.
         for lease in self.leases.other_copies(index) {
             let executor = self.leases.get(lease).map(|copy| copy.executor);
             let is_local = executor.is_some_and(|id| self.executors.is_local(id));
@@ -252,7 +263,7 @@ impl SchedulerCore {
         self.queue_confirmation(index);
     }
 
-    /// Puts a confirmation that has no lease into the queue that it belongs in.
+    /// Puts an unleased confirmation in the appropriate queue.
     pub(super) fn queue_confirmation(&mut self, index: Index) {
         while let Some(confirmation) = self.confirmations.open.get(&index)
             && confirmation.lease.is_none()
@@ -268,7 +279,8 @@ impl SchedulerCore {
             }
             if confirmation.rounds >= confirmation.max_rounds {
                 self.confirmations.undecided.push(index);
-                // Otherwise the peer would get no tests, and the run would never be left with nothing to do.
+                // Stop counting it against the peer, which would otherwise stay in doubt and
+                // receive no tests, so that the run would never become idle.
                 self.stop_counting(index);
                 return;
             }
@@ -278,7 +290,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Whether this executor is one that may give the next result of a confirmation, now or when it has room.
+    /// Whether this executor is eligible to produce a confirmation's next result, regardless of its
+    /// current load.
     fn may_confirm(&self, id: ExecutorId, index: Index) -> bool {
         let (Some(confirmation), Some(executor)) =
             (self.confirmations.open.get(&index), self.executors.get(id))
@@ -306,12 +319,13 @@ impl SchedulerCore {
     pub(super) fn can_run(&self, id: ExecutorId, executor: &Executor, index: Index) -> bool {
         executor.credit > 0
             && executor.fits(self.table.constraint(index))
-            && !self.has_failed_to_run(id, index)
+            && !self.is_barred_from(id, index)
             && !self.needs_isolation(id, index)
     }
 
-    /// Leases the next confirmation to this executor. Returns whether there was one for it. If it `is_full`, only this machine
-    /// gets one, and only one that no peer could take: a peer in doubt may be waiting for it.
+    /// Leases the next suitable confirmation to this executor, and returns whether there was one. A
+    /// peer that `is_full` accepts none. This machine still accepts those that it cannot delegate
+    /// to a peer, because a peer in doubt may be waiting for the result.
     pub(super) fn confirm_next(&mut self, now: Instant, id: ExecutorId, is_full: bool) -> bool {
         if is_full && !self.executors.is_local(id) {
             return false;
@@ -335,7 +349,7 @@ impl SchedulerCore {
         true
     }
 
-    /// Handles the lease of a confirmation that has ended without a result.
+    /// Requeues a confirmation whose lease ended without a result.
     pub(super) fn confirm_elsewhere(&mut self, index: Index, not_on: ExecutorId) {
         if let Some(confirmation) = self.confirmations.open.get_mut(&index) {
             confirmation.lease = None;
@@ -344,7 +358,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Takes a confirmation back from a peer on which it is late, if another machine may take it.
+    /// Reclaims an overdue confirmation from a peer, if another machine can take it.
     pub(super) fn move_late_confirmation(&mut self, now: Instant, lease: LeaseId) {
         let Some(leased) = self.leases.get(lease) else {
             return;
@@ -355,15 +369,15 @@ impl SchedulerCore {
         let Some(confirmation) = self.confirmations.open.get(&index) else {
             return;
         };
-        // A test that is simply slow must not be moved again and again.
+        // Back off exponentially, so that a test that is simply slow is not moved again and again.
         let took = confirmation.ballot.results.first().map(Attempt::duration);
-        let patience = took.unwrap_or_default().max(MAX_PROLONGATION)
+        let timeout = took.unwrap_or_default().max(MAX_PROLONGATION)
             * (3 << confirmation.excluded.len().min(16));
         let is_other = |(id, other): (ExecutorId, &Executor)| {
             id != executor && other.is_idle() && self.may_confirm(id, index)
         };
         if !self.executors.is_local(executor)
-            && now.saturating_duration_since(leased.since) > patience
+            && now.saturating_duration_since(leased.since) > timeout
             && self.executors.iter().any(is_other)
         {
             self.withdraw(lease);
@@ -371,7 +385,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Looks at the results of a test after a new one has come, and lets one count if they are enough.
+    /// Compares a test's results after a new one has arrived, and accepts one if they are
+    /// conclusive.
     fn compare(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(confirmation) = self.confirmations.open.get(&index) else {
             return;
@@ -383,14 +398,14 @@ impl SchedulerCore {
         let last_position = ballot.results.len() - 1;
         let class = Class::of(last);
         if first.ending.changed().is_some() || last.ending.changed().is_some() {
-            // The attempts ran different files, which says nothing about the peer. If only the peer had the files that the
-            // run began with, its result counts.
+            // The attempts may have used different files, so a difference is not the peer's fault.
+            // Prefer the peer's result if only the peer had the original files.
             let is_first_better = last.ran_with_changes() && !first.ran_with_changes();
-            let counts = if is_first_better { 0 } else { last_position };
-            self.count_result(index, counts, None, effects);
+            let accepted = if is_first_better { 0 } else { last_position };
+            self.count_result(index, accepted, None, effects);
         } else if last.place == Place::Local {
-            let counts = match (Class::of(first), class) {
-                // This machine lacks what the test needs, which says nothing about the peer.
+            let accepted = match (Class::of(first), class) {
+                // This machine lacks what the test needs, which is not the peer's fault.
                 (Class::Expected, Class::Skipped) => {
                     return self.count_result(index, 0, None, effects);
                 }
@@ -401,9 +416,9 @@ impl SchedulerCore {
                 }
                 _ => last_position,
             };
-            self.decide(index, counts, effects);
-        } else if let Some(counts) = self.agreed_by_peers(index, ballot) {
-            self.decide(index, counts, effects);
+            self.decide(index, accepted, effects);
+        } else if let Some(accepted) = self.agreed_by_peers(index, ballot) {
+            self.decide(index, accepted, effects);
         } else {
             self.queue_confirmation(index);
         }
@@ -412,7 +427,8 @@ impl SchedulerCore {
     /// Returns the position of the result on which enough peers agree.
     fn agreed_by_peers(&self, index: Index, ballot: &Ballot) -> Option<usize> {
         if self.runs_locally(index) {
-            // A reliable peer has stood in for this machine, which decides if they differ.
+            // A reliable peer has confirmed in place of this machine. If the two disagree, this
+            // machine decides.
             let class = Class::of(ballot.results.first()?);
             return (ballot.places(class).len() == 2).then_some(0);
         }
@@ -421,13 +437,14 @@ impl SchedulerCore {
         ballot.first(ballot.majority(peers.count())?)
     }
 
-    /// Lets the result at this position count, and enters in the track record of each peer whether it was right.
-    fn decide(&mut self, index: Index, counts: usize, effects: &mut Vec<Effect>) {
+    /// Accepts the result at position `accepted`, and updates each peer's track record according to
+    /// whether it agreed.
+    fn decide(&mut self, index: Index, accepted: usize, effects: &mut Vec<Effect>) {
         let Some(confirmation) = self.confirmations.open.get(&index) else {
             return;
         };
         let ballot = &confirmation.ballot;
-        let winner = &ballot.results[counts];
+        let winner = &ballot.results[accepted];
         let class = Class::of(winner);
         self.trust.confirmed_unexpected += u32::from(class == Class::Unexpected);
         if let Some(&witness) = ballot
@@ -445,7 +462,8 @@ impl SchedulerCore {
             };
             if Class::of(result) == class {
                 let record = self.trust.of(peer);
-                // Audits may be waiting for a peer that can pass tests.
+                // Audits may be waiting for a peer that is known to pass tests, so requeue them
+                // after a peer's first confirmed pass.
                 self.confirmations.is_stale |= !record.has_passed() && result.is_pass();
                 record.count_confirmed(result);
                 continue;
@@ -455,13 +473,13 @@ impl SchedulerCore {
             } else if winner.as_expected() && refuted.is_none() {
                 refuted = Some(Box::new(result.clone()));
             }
-            // If a peer has both results, the test is flaky.
+            // A peer that produced both results is not overruled: the test is flaky.
             let is_known = overruled.iter().any(|(known, _)| known == peer);
             if !ballot.has(&result.place, class) && !is_known {
                 overruled.push((peer.clone(), result.denial()));
             }
         }
-        self.count_result(index, counts, refuted, effects);
+        self.count_result(index, accepted, refuted, effects);
         for (peer, denial) in overruled {
             match denial {
                 Some(error) => self.tolerate(&peer, error, effects),
@@ -470,7 +488,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Ends a confirmation, and lets its result at this position count.
+    /// Closes a confirmation, and accepts its result at this position.
     fn count_result(
         &mut self,
         index: Index,
@@ -484,7 +502,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Takes out a confirmation, and withdraws its lease. The caller takes it out of its queue.
+    /// Removes a confirmation, and withdraws its lease. The caller must remove it from its queue.
     pub(super) fn close_confirmation(&mut self, index: Index) -> Option<Confirmation> {
         self.stop_counting(index);
         let confirmation = self.confirmations.open.remove(&index)?;
@@ -504,7 +522,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Lets an undisputed result count as it is.
+    /// Accepts an undisputed result without confirmation.
     fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(Confirmation { ballot, peer, .. }) = self.confirmations.open.get(&index) else {
             return;
@@ -513,12 +531,12 @@ impl SchedulerCore {
             self.trust.of(peer).was_alone = true;
         }
         if let Some(position) = ballot.common_class().and_then(|class| ballot.first(class)) {
-            log::debug!("{:?} counts without confirmation", self.table.id(index));
+            log::debug!("accepting {:?} without confirmation", self.table.id(index));
             self.count_result(index, position, None, effects);
         }
     }
 
-    /// Deals with the confirmations that no executor may take. Call it after each input.
+    /// Resolves the confirmations that no executor can take. Must be called after every input.
     pub(super) fn settle_confirmations(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.confirmations.has_failed_audit {
             self.stop(now, None, false, effects);
@@ -534,7 +552,7 @@ impl SchedulerCore {
             for index in queued {
                 self.queue_confirmation(index);
             }
-            self.audit_those_once_alone();
+            self.audit_unchecked_peers();
         }
         if self.confirmations.is_empty() || self.absences.is_any_joining(now) {
             return;
@@ -568,8 +586,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Ends all confirmations because the run stops, but not the audits of discredited peers. A failure counts as it is only if
-    /// its peer has shown that it can pass tests.
+    /// Closes all confirmations because the run is stopping, except for audits of discredited
+    /// peers. An unconfirmed failure is only accepted if its peer has shown that it can pass tests.
     pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
         self.confirmations.to_lease.clear();
         for index in Vec::from_iter(self.confirmations.open.keys().copied()) {
@@ -579,7 +597,7 @@ impl SchedulerCore {
             let record = self.trust.of(&confirmation.peer);
             let is_credible = match confirmation.class {
                 Class::Expected => record.differences == 0,
-                Class::Skipped | Class::Unexpected => record.can_pass(),
+                Class::Skipped | Class::Unexpected => record.has_clean_record(),
             };
             if confirmation.is_undisputed() && is_credible {
                 self.release(index, effects);
@@ -589,7 +607,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Handles a test that failed only on a peer, with an error that confinement causes. The peer stays in the run.
+    /// Handles a test that failed only on a peer, with an error typical of confinement. The peer is
+    /// not penalised.
     fn tolerate(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.trust.of(peer).confines, true) {
             effects.push(Effect::notice(format!(
@@ -604,10 +623,11 @@ impl SchedulerCore {
     }
 }
 
-/// Tells the user that a test ended as expected on a peer, and not where it counts.
+/// Returns the notice for a test that had the expected result on a peer, but not on the deciding
+/// machine.
 fn overruled_notice(overruled: &Attempt, winner: &Attempt) -> Option<Effect> {
     Some(Effect::notice(format!(
-        "{} ended as expected on {}, but not on {}",
+        "{} had the expected result on {}, but not on {}",
         overruled.ending.case()?.name,
         overruled.place,
         winner.place

@@ -1,4 +1,4 @@
-//! How many more peers the remaining tests are worth.
+//! Estimates how many more peers the remaining tests can keep busy.
 
 use std::time::{Duration, Instant};
 
@@ -7,14 +7,15 @@ use super::executors::Executor;
 use super::table::Constraint;
 use super::table::Length;
 
-/// A slot is worth having if it gets this many seconds of work: a peer takes about as long to get ready.
-const WORTHWHILE: f64 = 1.0;
-/// The slots that a peer is assumed to have until one has joined.
+/// A slot is worth adding if there are this many seconds of work for it, which is roughly how long
+/// a peer takes to get ready.
+const MIN_SECONDS_PER_SLOT: f64 = 1.0;
+/// The number of slots assumed per peer until one has joined.
 pub const ASSUMED_SLOTS: usize = 16;
 
 impl SchedulerCore {
-    /// Returns how many peers, besides those that have joined, the tests without a verdict would keep busy. Looks at all
-    /// leases, so it is not for every input. `None` if the run is ending.
+    /// Returns how many additional peers the unfinished tests would keep busy, or `None` if the run
+    /// is ending. This scans all leases, so it is too expensive to call for every input.
     pub fn peers_wanted(&self, now: Instant) -> Option<usize> {
         if self.is_ending() {
             return None;
@@ -22,17 +23,18 @@ impl SchedulerCore {
         let is_refused = |index| self.is_refused_by_all(index);
         let is_any_refused = self.table.waiting() == 0 && self.refusals.first(is_refused).is_some();
         if is_any_refused || self.has_unfit_tests() {
-            // Another peer may be able to run that test: twice as many try it each time.
+            // Another peer may be able to run that test, so double the number of executors each
+            // time.
             return Some(self.executors.len());
         }
-        // Tests that take longer than expected show it before they end.
+        // Use the running times so far as a lower bound, to notice slow tests before they finish.
         let typical = self.typical.seconds();
         let at_least = self.median_running_time(now);
         let mut slots = 0.0;
         let mut heavy_slots = 0.0;
         let mut add = |constraint: Constraint, length: Length, tests: usize| {
-            // A short test is worth only a part of a slot.
-            let each = (length.seconds(typical).max(at_least) / WORTHWHILE).min(1.0);
+            // A short test only justifies a fraction of a slot.
+            let each = (length.seconds(typical).max(at_least) / MIN_SECONDS_PER_SLOT).min(1.0);
             if constraint.runs_singly() {
                 heavy_slots += each * tests as f64;
             } else {
@@ -55,17 +57,20 @@ impl SchedulerCore {
             self.reruns.waiting(),
         );
 
-        // A large peer helps heavy tests no more than a small one, so they may need more peers than all tests together.
+        // A large peer runs no more heavy tests than a small one, so heavy tests alone may call for
+        // more peers than the total does.
         let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS as f64);
         Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
     }
 
-    /// Returns how long the executors would take for the tests that have not started. `None` if the run is ending.
+    /// Estimates how long the executors need for the tests that have not started. `None` if the run
+    /// is ending.
     pub fn time_left(&self, now: Instant) -> Option<Duration> {
         if self.is_ending() {
             return None;
         }
-        // Running tests say little about those whose length is known: the longest start first.
+        // Only apply the running times to tests of unknown length. They would overestimate tests of
+        // known length, because the longest tests start first.
         let typical = self.typical.seconds().max(self.median_running_time(now));
         let waiting = self.table.queues().map(|(constraint, length, tests)| {
             (constraint, length.seconds(typical) * tests as f64)
@@ -74,14 +79,14 @@ impl SchedulerCore {
             .leases
             .live_until(self.leases.last())
             .filter(|(_, leased)| leased.started.is_none());
-        let leased = leased.map(|(_, it)| {
+        let leased = leased.map(|(_, lease)| {
             (
-                self.table.constraint(it.index),
-                self.table.length(it.index).seconds(typical),
+                self.table.constraint(lease.index),
+                self.table.length(lease.index).seconds(typical),
             )
         });
         let slots: usize = self.usable_executors().map(Executor::slots).sum();
-        let at_once = |constraint: Constraint| {
+        let concurrency = |constraint: Constraint| {
             if constraint.runs_singly() {
                 1
             } else {
@@ -90,7 +95,7 @@ impl SchedulerCore {
         };
         let seconds = waiting
             .chain(leased)
-            .map(|(constraint, seconds)| seconds / at_once(constraint) as f64)
+            .map(|(constraint, seconds)| seconds / concurrency(constraint) as f64)
             .sum();
         Some(Duration::try_from_secs_f64(seconds).unwrap_or_default())
     }
@@ -113,10 +118,10 @@ impl SchedulerCore {
         self.executors
             .iter()
             .map(|(_, executor)| executor)
-            .filter(|one| one.is_usable())
+            .filter(|executor| executor.is_usable())
     }
 
-    /// Returns the median of the seconds that running tests have taken so far.
+    /// Returns the median elapsed time of the running tests, in seconds.
     fn median_running_time(&self, now: Instant) -> f64 {
         let mut starts: Vec<Instant> = self
             .leases

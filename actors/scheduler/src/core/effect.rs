@@ -9,43 +9,46 @@ use crate::aggregator::AggregatorMsg;
 /// An input of the core.
 #[derive(Debug)]
 pub enum Input {
-    /// Further tests were found.
+    /// More tests were found.
     Found(Vec<Entry>),
     /// All tests were found.
     AllFound,
     /// An executor joins the run.
     Joined {
-        /// The executor's number, never used before in this run.
+        /// The executor's id, which must be unique within the run.
         executor: ExecutorId,
         /// Where the executor runs tests.
         place: Place,
-        /// Maximum number of leases that it has at a time.
+        /// Maximum number of outstanding leases.
         credit: usize,
-        /// The number of tests that it runs at a time. If that is not known, it is guessed from the credit.
+        /// How many tests the executor runs concurrently. If unknown, this is estimated from the
+        /// credit.
         slots: Option<usize>,
-        /// Maximum number of HEAVY tests among these; 0 counts as 1.
+        /// Maximum number of concurrent HEAVY tests. 0 is treated as 1.
         max_heavy: usize,
-        /// The [builds](Entry::build) that it cannot run. See [`by_build`](crate::SchedulerOptions::by_build).
+        /// The [builds](Entry::build) that it cannot run. See
+        /// [`by_build`](crate::SchedulerOptions::by_build).
         lacks: Vec<u32>,
     },
-    /// The speed in earlier runs of an executor that has joined.
+    /// A joined executor's speed in previous runs.
     Rated {
         /// The executor's number.
         executor: ExecutorId,
-        /// Number of tests that it finished while one slot of this machine finished 1000.
+        /// How many tests the executor finished per 1000 finished by one local slot.
         permille: u32,
     },
     /// The number of peers that may run tests has changed.
     Candidates(Candidates),
     /// An event from an executor.
     Executor(ExecutorEvent),
-    /// Time has passed. Expected about ten times a second while there is more than one executor.
+    /// A timer tick. Expected about ten times a second while there is more than one executor.
     Tick,
-    /// Start no further tests, and end the running ones. A second input counts only if it is more urgent.
+    /// Stop starting tests, and terminate the running ones. A repeated request only has an effect
+    /// if it escalates to `kill`.
     Stop {
-        /// Why the run stops; `None` if it is being given up.
+        /// Why the run is stopping. `None` if it is being aborted.
         reason: Option<StopReason>,
-        /// True to kill running tests at once.
+        /// Whether to kill running tests immediately.
         kill: bool,
     },
 }
@@ -60,23 +63,23 @@ pub enum Effect {
         /// The leases, in the order in which the executor should start them.
         leases: Vec<Lease>,
     },
-    /// Tell an executor that leases are withdrawn: their results no longer count.
+    /// Tell an executor that leases are withdrawn, so their results will be ignored.
     Withdraw {
         /// The executor that has the leases.
         executor: ExecutorId,
         /// The leases, in no particular order.
         leases: Vec<LeaseId>,
     },
-    /// Tell an executor to end all its tests.
+    /// Tell an executor to terminate all of its tests.
     StopExecutor {
         /// The executor's number.
         executor: ExecutorId,
-        /// True to kill running tests at once.
+        /// Whether to kill running tests immediately.
         kill: bool,
     },
-    /// Send this to the aggregator: events, attempts, verdicts, and as the last message [`AggregatorMsg::Over`].
+    /// Send this message to the aggregator. The last one is always [`AggregatorMsg::Over`].
     Tell(AggregatorMsg),
-    /// Report that tests are left, but no executor.
+    /// Report that tests remain but no executor can run them.
     Stuck {
         /// What happened to the last executor.
         reason: String,

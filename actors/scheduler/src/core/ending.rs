@@ -1,4 +1,4 @@
-//! The end of a run: when all tests have their verdicts, when it is stopped, or when too many tests have failed.
+//! Ends a run when all tests have verdicts, when it is stopped, or when too many tests have failed.
 
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
@@ -9,9 +9,9 @@ use super::{Effect, SchedulerCore};
 use crate::aggregator::AggregatorMsg;
 use crate::options::FailureLimit;
 
-/// How long peers may take to send results after the run was stopped. The run always waits for this machine's own
-/// tests.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long peers may still send results after the run is stopped. Local tests are always waited
+/// for.
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 impl SchedulerCore {
     /// Stops the run if enough tests have failed. If nothing is left to do, the run just ends.
@@ -22,7 +22,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Starts no further tests, and orders all executors to end theirs.
+    /// Stops starting tests, and orders all executors to terminate their running ones.
     pub(super) fn stop(
         &mut self,
         now: Instant,
@@ -49,18 +49,18 @@ impl SchedulerCore {
         );
     }
 
-    /// Reports that tests are left although the last executor is lost.
-    pub(super) fn notice_stuck(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    /// Aborts the run if tests remain after the last executor was lost.
+    pub(super) fn abort_if_stuck(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.executors.is_empty()
             && self.work_left()
             && let Some(reason) = self.last_lost.take()
         {
-            self.break_off(now, reason, effects);
+            self.abort(now, reason, effects);
         }
     }
 
-    /// Ends a run whose remaining tests no executor can run.
-    pub(super) fn break_off(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
+    /// Aborts a run because no executor can run its remaining tests.
+    pub(super) fn abort(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
         self.ending.begin(now, false);
         self.release_all(effects);
         effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
@@ -71,7 +71,7 @@ impl SchedulerCore {
         !self.all_found
             || self.table.waiting() > 0
             || self.refusals.waiting() > 0
-            || self.any_is_checked()
+            || self.has_confirmations_or_reruns()
     }
 
     /// Whether all tests were found and each has its verdict.
@@ -82,17 +82,18 @@ impl SchedulerCore {
     /// Ends the run once nothing is left to wait for.
     pub(super) fn end_if_done(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let ended = if self.ending.has_begun() {
-            // This machine's tests end soon; peers get a little time to report what they had finished.
-            let patient = !self.ending.is_patience_over(now);
+            // Local tests will exit soon. Peers have a short grace period to report the tests that
+            // they had finished.
+            let in_grace_period = !self.ending.is_grace_period_over(now);
             let runs_here = self.executors.local().any(|executor| executor.leased > 0);
-            !runs_here && (self.leases.live() == 0 || !patient)
+            !runs_here && (self.leases.live() == 0 || !in_grace_period)
         } else {
             self.is_complete()
         };
         if ended {
             self.over = true;
             self.report_open_audits(effects);
-            if self.confirmations.none_was_possible() {
+            if self.confirmations.nothing_was_cross_checked() {
                 let text = "nothing was cross-checked: no second machine could run the tests";
                 effects.push(Effect::notice(text.into()));
             }
@@ -113,35 +114,38 @@ pub(super) struct Ending {
 }
 
 impl Ending {
-    /// Whether the run has been stopped, so that no further test starts.
+    /// Whether the run has been stopped, so that no more tests start.
     pub(super) fn has_begun(&self) -> bool {
         self.since.is_some()
     }
 
-    /// Whether running tests are killed at once.
+    /// Whether running tests are killed immediately.
     pub(super) fn kills(&self) -> bool {
         self.kill
     }
 
-    /// Whether a request to stop would change anything. The first one does, and the first one to kill.
+    /// Whether a stop request would change anything. Only the first request and the first
+    /// escalation to `kill` do.
     pub(super) fn would_change(&self, kill: bool) -> bool {
         self.since.is_none() || (kill && !self.kill)
     }
 
-    /// Stops the run: no further test starts. A later call neither changes the time nor makes the stop less urgent.
+    /// Marks the run as stopped. Later calls keep the original time and can only escalate to
+    /// `kill`.
     pub(super) fn begin(&mut self, now: Instant, kill: bool) {
         self.since.get_or_insert(now);
         self.kill |= kill;
     }
 
-    /// Whether the time that peers have for sending results is over.
-    pub(super) fn is_patience_over(&self, now: Instant) -> bool {
+    /// Whether the grace period for peers has elapsed.
+    pub(super) fn is_grace_period_over(&self, now: Instant) -> bool {
         self.since
-            .is_some_and(|since| now.saturating_duration_since(since) >= PATIENCE)
+            .is_some_and(|since| now.saturating_duration_since(since) >= GRACE_PERIOD)
     }
 }
 
-/// The number of failures, and its limit. Nothing else decides whether there are too many.
+/// Counts failures against the failure limit. This is the only place that decides whether the limit
+/// is reached.
 pub(super) struct Failures {
     limit: FailureLimit,
     /// Number of verdicts that count towards the limit.
@@ -153,7 +157,7 @@ impl Failures {
         Self { limit, count: 0 }
     }
 
-    /// Counts a verdict. `flaky`: an earlier attempt was unexpected.
+    /// Counts a verdict. `flaky` means that an earlier attempt was unexpected.
     pub(super) fn verdict(&mut self, as_expected: bool, flaky: bool) {
         self.count += u64::from(!as_expected || (flaky && self.limit.flaky_counts));
     }
@@ -163,13 +167,13 @@ impl Failures {
         self.count
     }
 
-    /// Whether the number of failures ends the run.
+    /// Whether the failure limit has been reached.
     pub(super) fn too_many(&self) -> bool {
         self.would_be_too_many(0)
     }
 
-    /// Returns how many tests this machine may have at a time, so that it starts none after the last failure; `None`: any
-    /// number.
+    /// Returns how many leases this machine may hold without risking that a test starts after the
+    /// limit is reached. `None` means unlimited.
     pub(super) fn local_leases(&self) -> Option<usize> {
         let failures = self.limit.failures?.get();
         let slots = self.limit.local_slots?.get();
@@ -196,16 +200,16 @@ mod tests {
     fn a_second_request_counts_only_if_it_is_more_urgent() {
         let mut ending = Ending::default();
         let now = Instant::now();
-        assert!(ending.would_change(false) && !ending.is_patience_over(now + PATIENCE));
+        assert!(ending.would_change(false) && !ending.is_grace_period_over(now + GRACE_PERIOD));
         ending.begin(now, false);
         assert!(!ending.would_change(false) && ending.would_change(true));
         ending.begin(now + Duration::from_secs(1), true);
         assert!(ending.kills() && !ending.would_change(true));
         assert!(
-            ending.is_patience_over(now + PATIENCE),
+            ending.is_grace_period_over(now + GRACE_PERIOD),
             "the first request counts"
         );
-        assert!(!ending.is_patience_over(now + PATIENCE / 2));
+        assert!(!ending.is_grace_period_over(now + GRACE_PERIOD / 2));
     }
 
     fn after(limit: u64, flaky_counts: bool, verdicts: &[(bool, bool)]) -> Failures {

@@ -1,11 +1,13 @@
-//! Tests that an executor cannot run.
+//! Handles tests that an executor cannot run.
 //!
-//! If a peer cannot run a test, another executor tries. A test that no peer can run is an infrastructure error, unless a
-//! peer that is away may yet come back for it.
+//! If a peer cannot run a test, another executor tries it. A test that no peer can run is an
+//! infrastructure error, unless a disconnected peer might still return to run it.
 //!
-//! A test that this machine cannot run is an infrastructure error too: a full disk says nothing about the engine.
+//! A test that this machine cannot run is also an infrastructure error rather than a failure: a
+//! full disk is not the engine's fault.
 //!
-//! A build for another platform is known beforehand, and its tests wait for an executor that it fits.
+//! Builds for other platforms are known in advance, so their tests simply wait for a compatible
+//! executor.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -20,17 +22,18 @@ use super::executors::Executor;
 use super::leases::Leased;
 use super::table::Index;
 
-/// A peer that answers this many consecutive leases with
-/// [`ExecutorError`](flotilla_execution::executor::LeaseResult::ExecutorError) gets no more tests.
+/// A peer is quarantined after this many consecutive leases end in
+/// [`ExecutorError`](flotilla_execution::executor::LeaseResult::ExecutorError).
 const MAX_EXECUTOR_ERRORS: u32 = 3;
-/// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
+/// Once more than this many unsendable tests are queued, peers cost more than they save, because
+/// each peer is offered every one of these tests.
 const MAX_UNSENT: usize = 1000;
-/// How long results are held for a peer that is joining. It may have vanished.
+/// How long results are held for a joining peer, which may never arrive.
 const MAX_JOINING: Duration = Duration::from_secs(30);
 
 impl SchedulerCore {
-    /// Handles a test that an executor cannot run. If this machine cannot run it, it stays without a verdict, as it
-    /// would without peers.
+    /// Handles a test that an executor cannot run. If the executor is this machine, the test ends
+    /// without a verdict, as it would in a run without peers.
     pub(super) fn on_executor_error(
         &mut self,
         leased: &Leased,
@@ -40,11 +43,11 @@ impl SchedulerCore {
     ) {
         let Place::Peer(peer) = self.executors.place(leased.executor) else {
             if !was_last {
-                // A copy runs on a peer.
+                // A copy of the test is leased to a peer, and may still produce a result.
                 self.leases.count_attempt(leased.index, leased.attempt);
                 return;
             }
-            // The cause, such as a full disk, is usually that of many tests.
+            // Report this only once: the cause, such as a full disk, usually affects many tests.
             if !std::mem::replace(&mut self.refusals.has_refused_here, true) {
                 effects.push(Effect::notice(format!(
                     "this machine cannot run a test: {reason}"
@@ -58,9 +61,9 @@ impl SchedulerCore {
             return;
         };
         executor.executor_errors += 1;
-        let worn_out = executor.executor_errors >= MAX_EXECUTOR_ERRORS;
+        let reached_limit = executor.executor_errors >= MAX_EXECUTOR_ERRORS;
         self.leave_to_others(leased, was_last, &peer, &reason);
-        if worn_out {
+        if reached_limit {
             self.quarantine(&peer, &reason, effects);
         }
     }
@@ -103,18 +106,20 @@ impl SchedulerCore {
         }
     }
 
-    /// Whether this executor was unable to run this test, or is a peer and the test was brought home because it was late.
-    pub(super) fn has_failed_to_run(&self, executor: ExecutorId, index: Index) -> bool {
+    /// Whether this executor must not be given this test: it already failed to run it, or it is a
+    /// peer and the test was pinned to this machine for being late.
+    pub(super) fn is_barred_from(&self, executor: ExecutorId, index: Index) -> bool {
         let is_kept_local = self.strikes.is_kept_local(index) && self.executors.has_local();
         self.refusals.has(index, executor) || (is_kept_local && !self.executors.is_local(executor))
     }
 
-    /// Whether this machine runs tests, and can run the build of this one.
+    /// Whether this machine has slots, and can run this test's build.
     pub(super) fn runs_locally(&self, index: Index) -> bool {
         self.executors.runs_locally(self.table.constraint(index))
     }
 
-    /// Whether only peers can run this test, and each that has joined was unable to, or lacks its build.
+    /// Whether only peers can run this test, and every joined peer has failed to run it or lacks
+    /// its build.
     pub(super) fn is_refused_by_all(&self, index: Index) -> bool {
         let constraint = self.table.constraint(index);
         let mut peers = self
@@ -135,45 +140,48 @@ impl SchedulerCore {
         self.absences.is_any_awaited(now, self.count_peers())
     }
 
-    /// Whether there are executors, and tests wait whose build fits none of them.
+    /// Whether there are executors, but some queued tests have a build that none of them can run.
     pub(super) fn has_unfit_tests(&self) -> bool {
         let is_unfit = |constraint| self.executors.none_fits(constraint);
         self.executors.working().next().is_some() && self.table.has_constrained(is_unfit)
     }
 
-    /// Ends the run once all that is left are tests of builds that fit no executor, and no peer is awaited.
-    pub(super) fn notice_unfit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+    /// Aborts the run once no executor can run the builds of the remaining tests and no more peers
+    /// are expected.
+    pub(super) fn abort_if_unfit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.all_found || self.leases.live() > 0 || self.executors.working().next().is_none() {
             return;
         }
-        // An executor that has credit and no test has been offered all that waits.
+        // An executor with credit and no leases has already been offered every queued test.
         let is_done = |executor: &Executor| executor.has_credit() && !executor.lacks.is_empty();
         if !self.executors.working().all(is_done) {
             return;
         }
-        // As long as no peer is there, it is for the source of peers to say when it has given up the last one.
-        let is_deserted = self.count_peers() == 0;
-        if self.is_any_peer_awaited(now) || (is_deserted && self.absences.candidates.peers > 0) {
+        // While no peer is connected, it is up to the peer source to report that the last candidate
+        // is gone.
+        let has_no_peers = self.count_peers() == 0;
+        if self.is_any_peer_awaited(now) || (has_no_peers && self.absences.candidates.peers > 0) {
             return;
         }
         let is_unfit = |index| self.executors.none_fits(self.table.constraint(index));
         if self.has_unfit_tests() || self.refusals.first(is_unfit).is_some() {
-            let reason = "the remaining tests are of a build for another platform than those of this run's machines";
-            self.break_off(now, reason.into(), effects);
+            let reason = "the remaining tests need a build for a platform that no machine in this run supports";
+            self.abort(now, reason.into(), effects);
         } else if self.reruns.waiting() > 0 {
             effects.push(Effect::notice(
-                "no more reruns: no machine fits their build".to_owned(),
+                "no more reruns: no machine can run their build".to_owned(),
             ));
             self.end_reruns(effects);
         }
     }
 
-    /// Gives up the tests that all peers were unable to run, once nothing else is left and no other peer is awaited.
+    /// Abandons the tests that no peer could run, once all other work is done and no more peers are
+    /// expected.
     pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let busy = !self.all_found
             || self.table.waiting() > 0
             || self.leases.live() > 0
-            || self.any_is_checked();
+            || self.has_confirmations_or_reruns();
         if busy || self.executors.is_empty() {
             return;
         }
@@ -194,18 +202,18 @@ impl SchedulerCore {
     }
 }
 
-/// Which executors were unable to run which tests, and the tests that wait for another executor.
+/// Tracks which executors failed to run which tests, and queues those tests for other executors.
 #[derive(Default)]
 pub(super) struct Refusals {
-    /// Whether this machine was unable to run a test.
+    /// Whether this machine has failed to run a test.
     has_refused_here: bool,
     reasons: BTreeMap<Index, BTreeMap<ExecutorId, String>>,
-    /// Tests that wait for an executor that may run them, first come first. Suspects wait here too.
+    /// Tests waiting for an eligible executor, in FIFO order. Suspects are queued here too.
     waiting: VecDeque<Index>,
 }
 
 impl Refusals {
-    /// Records that the executor cannot run the test. `reason` names the peer.
+    /// Records that the executor cannot run the test. `reason` includes the peer's name.
     fn add(&mut self, index: Index, executor: ExecutorId, reason: String) {
         self.reasons
             .entry(index)
@@ -213,14 +221,14 @@ impl Refusals {
             .insert(executor, reason);
     }
 
-    /// Whether this executor was unable to run this test.
+    /// Whether this executor has failed to run this test.
     fn has(&self, index: Index, executor: ExecutorId) -> bool {
         self.reasons
             .get(&index)
             .is_some_and(|reasons| reasons.contains_key(&executor))
     }
 
-    /// Returns why executors were unable to run this test, in the order of their numbers.
+    /// Returns the executor errors for this test, ordered by executor id.
     fn reasons(&self, index: Index) -> Vec<String> {
         let reasons = self.reasons.get(&index).into_iter();
         reasons.flat_map(BTreeMap::values).cloned().collect()
@@ -249,22 +257,23 @@ impl Refusals {
     }
 }
 
-/// The peers that a run has not given up, if some of its tests cannot run on this machine.
+/// The peers that might still run tests, in a run that cannot run all of its tests locally.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Candidates {
-    /// The number of these peers, including those that have joined. So it is still right when the scheduler learns of a loss.
+    /// The number of candidates. This includes joined peers, so that it stays correct when the
+    /// scheduler learns of a loss.
     pub peers: usize,
-    /// Whether some of them are getting ready for their first test.
+    /// Whether any candidate is preparing for its first test.
     pub joining: bool,
-    /// Whether some of them have not been dialled yet.
+    /// Whether any candidate has not been dialled yet.
     pub reserve: bool,
-    /// How long one that is away is waited for (`--infra-wait`).
+    /// How long to wait for a disconnected candidate (`--infra-wait`).
     pub wait: Duration,
 }
 
 impl Candidates {
-    /// The state before the peers have been looked for: any may come.
+    /// The state before peers have been discovered, when any number may still join.
     pub const UNKNOWN: Self = Self {
         peers: 0,
         joining: false,
@@ -273,7 +282,7 @@ impl Candidates {
     };
 }
 
-/// Whether it is worth waiting for a peer.
+/// Tracks whether it is worth waiting for an absent peer.
 #[derive(Default)]
 pub(super) struct Absences {
     candidates: Candidates,
@@ -282,7 +291,8 @@ pub(super) struct Absences {
 }
 
 impl Absences {
-    /// Takes the current candidates. One that is new, or has left the reserve, is absent until it joins.
+    /// Updates the candidates. A candidate that is new or was just taken from the reserve counts as
+    /// absent until it joins.
     pub(super) fn set(&mut self, now: Instant, candidates: Candidates) {
         if candidates.peers > self.candidates.peers || self.candidates.reserve {
             self.begin(now);
@@ -290,7 +300,7 @@ impl Absences {
         self.candidates = candidates;
     }
 
-    /// Records that a peer is away from now on.
+    /// Records that a peer has just become absent.
     pub(super) fn begin(&mut self, now: Instant) {
         self.since = Some(now);
     }
@@ -301,7 +311,7 @@ impl Absences {
         self.candidates.joining && self.since.is_some_and(is_recent)
     }
 
-    /// Whether a peer besides the `present` ones may still come.
+    /// Whether a peer other than the `present` ones may still join.
     fn is_any_awaited(&self, now: Instant, present: usize) -> bool {
         let Candidates {
             peers,

@@ -1,5 +1,5 @@
-//! The executors of a run as the scheduler sees them: the leases and the speed of each, and the peers that get no more
-//! tests.
+//! The scheduler's view of a run's executors: the load and speed of each, and which peers are
+//! quarantined.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -7,16 +7,16 @@ use std::time::{Duration, Instant};
 use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::Place;
 
-use super::leases::{Company, Leases};
+use super::leases::{Leases, Overlap};
 use super::table::Constraint;
 
 /// All executors that have joined and are not lost.
 #[derive(Default)]
 pub(super) struct Executors {
-    /// Each executor at its number. Numbers are given out in order, one for each dial.
+    /// The executors, indexed by id. Ids are allocated sequentially, one per dial.
     by_number: Vec<Option<Box<Executor>>>,
     joined: BTreeSet<ExecutorId>,
-    /// The executors that this machine has or had.
+    /// All current and past local executors.
     local: Vec<ExecutorId>,
     quarantined: BTreeSet<String>,
 }
@@ -48,7 +48,7 @@ impl Executors {
         self.by_number.get_mut(id.0 as usize)?.as_deref_mut()
     }
 
-    /// Returns all executors in the order of their numbers.
+    /// Returns all executors, ordered by id.
     pub(super) fn iter(&self) -> impl Iterator<Item = (ExecutorId, &Executor)> {
         self.joined
             .iter()
@@ -73,7 +73,7 @@ impl Executors {
         self.joined.is_empty()
     }
 
-    /// Returns where an executor runs its tests; this machine if the executor is lost.
+    /// Returns where an executor runs its tests. Defaults to this machine if the executor is lost.
     pub(super) fn place(&self, id: ExecutorId) -> Place {
         self.get(id)
             .map_or(Place::Local, |executor| executor.place.clone())
@@ -84,7 +84,7 @@ impl Executors {
         self.local().any(|executor| executor.credit > 0)
     }
 
-    /// Whether this machine runs tests, and can run the build of those with this constraint.
+    /// Whether this machine has slots, and can run the build of tests with this constraint.
     pub(super) fn runs_locally(&self, constraint: Constraint) -> bool {
         self.local()
             .any(|executor| executor.credit > 0 && executor.fits(constraint))
@@ -102,7 +102,8 @@ impl Executors {
         !self.working().any(|executor| executor.fits(constraint))
     }
 
-    /// Returns the executors of a peer: more than one if it left and joined again before its loss was noticed.
+    /// Returns the executors of a peer: more than one if it left and joined again before its loss
+    /// was noticed.
     pub(super) fn belonging_to(&self, peer: &str) -> Vec<ExecutorId> {
         self.iter()
             .filter(|(_, executor)| executor.is_peer(peer))
@@ -110,7 +111,7 @@ impl Executors {
             .collect()
     }
 
-    /// Sets for all executors of a peer whether its results are in doubt.
+    /// Marks all executors of a peer as in doubt, or clears the mark.
     pub(super) fn set_in_doubt(&mut self, peer: &str, in_doubt: bool) {
         for executor in self
             .by_number
@@ -122,18 +123,19 @@ impl Executors {
         }
     }
 
-    /// Excludes a peer from further tests in this run. Returns whether it was not excluded before.
+    /// Excludes a peer from the rest of the run. Returns false if it was already quarantined.
     pub(super) fn quarantine(&mut self, peer: &str) -> bool {
         self.quarantined.insert(peer.to_owned())
     }
 
-    /// Whether this place is a peer that gets no more tests.
+    /// Whether this place is a quarantined peer.
     pub(super) fn is_quarantined(&self, place: &Place) -> bool {
         matches!(place, Place::Peer(peer) if self.quarantined.contains(peer))
     }
 
-    /// Returns how fast peers are: the number of tests that each finishes while one slot of this machine finishes
-    /// 1000. Leaves out peers that have run too little; empty if this machine has run too little to compare with.
+    /// Returns the speed of each peer, as the number of tests that it finishes per 1000 finished by
+    /// one local slot. Peers with too few samples are omitted, and the result is empty if this
+    /// machine has too few.
     pub(super) fn rates(&self, now: Instant) -> Vec<(ExecutorId, u32)> {
         let here = self.local().next();
         let Some(slot) = here.and_then(|here| Some(here.measured(now)? / here.slots() as f64))
@@ -151,10 +153,11 @@ impl Executors {
     }
 }
 
-/// The speed of an executor is known after this many typical tests in at least this many busy seconds.
+/// An executor's speed counts as measured after this many typical tests and at least
+/// [`MEASURED_TIME`] busy seconds.
 const MEASURED_WORK: f64 = 20.0;
 const MEASURED_TIME: f64 = 0.2;
-/// After this many busy seconds, earlier measurements count half.
+/// The half-life of speed measurements, in busy seconds.
 const HALF_LIFE: f64 = 8.0;
 
 /// An executor that has joined the run.
@@ -164,40 +167,42 @@ pub(super) struct Executor {
     pub(super) max_heavy: usize,
     /// The builds that it cannot run.
     pub(super) lacks: Vec<u32>,
-    /// True if the executor has been silent for some seconds.
+    /// Whether the executor has been silent for several seconds.
     pub(super) suspected: bool,
-    /// True if too many of its unexpected results are unconfirmed.
+    /// Whether too many of the executor's unexpected results and skips are awaiting confirmation.
     pub(super) in_doubt: bool,
-    /// True while the executor has a suspect or a test that must run alone, and so gets nothing else.
+    /// Whether the executor is reserved for a suspect or for a test that must run alone.
     pub(super) isolated: bool,
-    /// Number of leases that it has not answered.
+    /// Number of outstanding leases.
     pub(super) leased: usize,
-    /// Number of these leases that are of heavy tests.
+    /// Number of outstanding leases for heavy tests.
     pub(super) heavy: usize,
-    /// Number of these leases that are of serial tests.
+    /// Number of outstanding leases for serial tests.
     serial: usize,
-    /// True if the executor gives each serial test a network namespace.
+    /// Whether the executor runs each serial test in a separate network namespace.
     pub(super) isolates_serial: bool,
     /// Number of tests that it has started.
     started: u64,
-    /// Number of these leases that are withdrawn.
+    /// Number of outstanding leases that are withdrawn.
     pub(super) withdrawn: usize,
-    /// Number of these leases whose tests have started.
+    /// Number of outstanding leases whose tests have started.
     running: usize,
-    /// The most tests that ran at a time, in the current window of answers and in the one before.
+    /// Peak number of concurrent tests in the current window of responses. `last_peak` is that of
+    /// the previous window.
     peak_running: usize,
     last_peak: usize,
-    /// Number of answers in the current window that came while more leases waited at the executor.
+    /// Number of responses in the current window that arrived while more leases were queued on the
+    /// executor.
     answers_in_window: usize,
-    /// Number of all answers.
+    /// Total number of responses.
     answered: usize,
-    /// Number of consecutive leases that ended as unable.
+    /// Number of consecutive leases that ended in an executor error.
     pub(super) executor_errors: u32,
     /// The work that it has done, in typical tests, and the seconds that it was busy.
     work: f64,
     busy: f64,
     busy_since: Option<Instant>,
-    /// The executor's speed in earlier runs: the number of tests that it finished while one slot of this machine finished one.
+    /// The executor's speed in previous runs, relative to one local slot.
     pub(super) rated: Option<f64>,
     /// The number of its slots, if it has reported them.
     reported_slots: Option<usize>,
@@ -245,23 +250,24 @@ impl Executor {
         matches!(&self.place, Place::Peer(peer) if peer == name)
     }
 
-    /// Whether the run can use the executor at the moment: it has credit, and is neither suspected nor in doubt.
+    /// Whether the run can use the executor at the moment: it has credit, and is neither suspected
+    /// nor in doubt.
     pub(super) fn is_usable(&self) -> bool {
         !self.suspected && !self.in_doubt && self.credit > 0
     }
 
-    /// Whether the executor may get a confirmation now.
+    /// Whether the executor can accept a confirmation now.
     pub(super) fn has_room(&self) -> bool {
         !self.suspected && !self.isolated && self.leased < self.credit
     }
 
-    /// Whether the executor may get any lease now.
+    /// Whether the executor can accept any kind of lease now.
     pub(super) fn has_credit(&self) -> bool {
         self.has_room() && !self.in_doubt
     }
 
-    /// Whether the executor may get a test with this constraint now, besides what is leased. A lease counts until it is answered, as
-    /// its test may be running.
+    /// Whether the executor can accept a test with this constraint, given the outstanding leases.
+    /// Even withdrawn leases count until they are answered, since their tests may still be running.
     pub(super) fn may_have(&self, constraint: Constraint, leases: &Leases) -> bool {
         (!constraint.heavy || self.heavy < self.max_heavy)
             && (!constraint.serial || self.serial == 0 || self.isolates_serial)
@@ -276,28 +282,30 @@ impl Executor {
             .is_none_or(|build| !self.lacks.contains(&build))
     }
 
-    /// Whether the executor could start a test at once.
+    /// Whether the executor could start a test immediately.
     pub(super) fn is_idle(&self) -> bool {
         self.has_credit() && self.live() < self.slots()
     }
 
-    /// Returns how many tests must end in a slot before one more lease starts there; 0 if a slot is free. This assumes the most
-    /// slots that the executor may have, since those that get no tests are never seen.
+    /// Returns how many tests must finish per slot before a new lease would start; 0 if a slot is
+    /// free. This assumes the largest possible number of slots, since slots that never receive
+    /// tests are never observed.
     pub(super) fn rounds_ahead(&self) -> usize {
         let most_slots = self.reported_slots.unwrap_or(self.credit);
         self.live() / most_slots.max(self.slots())
     }
 
-    /// Returns the number of leases whose results count.
+    /// Returns the number of live leases.
     pub(super) fn live(&self) -> usize {
         self.leased.saturating_sub(self.withdrawn)
     }
 
-    /// Returns how many tests the executor runs at a time: the most that were seen running lately and, until enough answers have
-    /// come, at least a guess. The number of its slots is no more than that: its owner and other clients may take slots
-    /// away and give them back.
+    /// Estimates how many tests the executor runs concurrently: the recent peak, with the initial
+    /// guess as a lower bound until enough results have arrived. The reported slot count is not
+    /// reliable, because the machine's owner and other clients may take slots away and return them.
     pub(super) fn slots(&self) -> usize {
-        // Credit grows when tests are short; the number of slots does not.
+        // Credit grows when tests are short, but the number of slots does not, so the current
+        // credit may only lower the guess.
         let guessed_slots = self.guessed_slots.min((self.credit / 3).max(1));
         let seen = self.peak_running.max(self.last_peak);
         let slots = if self.answered < 2 * guessed_slots {
@@ -316,21 +324,22 @@ impl Executor {
         self.busy_since.get_or_insert(now);
     }
 
-    /// Counts a test that starts. Returns what [`Self::had_company`] needs when it has ended.
-    pub(super) fn count_start(&mut self) -> Company {
+    /// Counts a test start. Returns the value to pass to [`Self::overlapped`] when the test
+    /// finishes.
+    pub(super) fn count_start(&mut self) -> Overlap {
         self.running += 1;
         self.started += 1;
         self.peak_running = self.peak_running.max(self.running);
         if self.running > 1 {
-            Company::Others
+            Overlap::Others
         } else {
-            Company::NoneAt(self.started)
+            Overlap::NoneAt(self.started)
         }
     }
 
-    /// Whether other tests ran at any time beside one that has just ended.
-    pub(super) fn had_company(&self, at_start: Company) -> bool {
-        at_start != Company::NoneAt(self.started)
+    /// Whether any other test overlapped with a test that has just finished.
+    pub(super) fn overlapped(&self, at_start: Overlap) -> bool {
+        at_start != Overlap::NoneAt(self.started)
     }
 
     /// Counts an answered lease.
@@ -349,16 +358,18 @@ impl Executor {
         self.withdrawn = self.withdrawn.saturating_sub(usize::from(withdrawn));
         self.isolated &= self.leased > 0;
         self.answered += 1;
-        // The number of slots is read from the peak of running tests. A peak is forgotten after two windows of answers, so
-        // that slots which were taken away are noticed. Only answers that came while more leases waited fill a window:
-        // otherwise the executor did not run as many tests as it could.
+        // The slot count is inferred from the peak number of running tests. A peak expires after
+        // two windows of responses, so that lost slots are noticed. Only responses that arrive
+        // while more leases are queued count towards a window, since the executor is not saturated
+        // otherwise.
         self.answers_in_window += usize::from(more_waited);
         if self.answers_in_window >= 2 * self.peak_running.max(4) {
             self.last_peak = self.peak_running;
             self.peak_running = self.running;
             self.answers_in_window = 0;
         }
-        // The speed is the work done per busy second. Halving both keeps their ratio, and gives new answers more weight.
+        // The speed is the work done per busy second. Halving both keeps their ratio, and gives new
+        // answers more weight.
         self.work += work.unwrap_or_default();
         self.busy = self.busy_until(now);
         self.busy_since = (self.leased > 0).then_some(now);
@@ -369,18 +380,20 @@ impl Executor {
     }
 
     fn busy_until(&self, now: Instant) -> f64 {
-        let going_on = self
+        let ongoing = self
             .busy_since
             .map_or(Duration::ZERO, |since| now.saturating_duration_since(since));
-        self.busy + going_on.as_secs_f64()
+        self.busy + ongoing.as_secs_f64()
     }
 
-    /// Returns the executor's rate in typical tests per second, where such a test takes `typical` seconds on average. At first
-    /// this is a guess from that average and its slots, or from its speed in earlier runs, which has the same weight.
-    /// Later it approaches the measured rate, which includes the network and other work on its machine.
+    /// Estimates the executor's rate in typical tests per second, where a typical test takes
+    /// `typical` seconds. The estimate starts from a prior based on its slots or, with the same
+    /// weight, its speed in previous runs. It then converges on the measured rate, which reflects
+    /// the network and other load on its machine.
     pub(super) fn rate(&self, now: Instant, typical: f64) -> f64 {
         let slots = self.slots() as f64;
-        // However busy a machine was, a factor of more than 32 is not credible.
+        // However busy the machine was in previous runs, a speed that differs from its slot count
+        // by a factor of more than 32 is not credible.
         let first = self
             .rated
             .map_or(slots, |rated| rated.clamp(slots / 32.0, slots * 32.0));
@@ -393,15 +406,15 @@ impl Executor {
         (self.work >= MEASURED_WORK && busy >= MEASURED_TIME).then(|| self.work / busy)
     }
 
-    /// Returns the seconds until it could start one more test, at this rate.
+    /// Returns the time in seconds until the executor could start another test at this rate.
     pub(super) fn wait(&self, rate: f64) -> f64 {
         let ahead = self.live().saturating_sub(self.slots());
         ahead as f64 / rate
     }
 }
 
-/// The properties of an answered lease. `work`: its expected duration as a multiple of a typical one, if it ran to its
-/// end.
+/// The properties of an answered lease. If the test ran to completion, `work` is its expected
+/// duration as a multiple of a typical test's.
 pub(super) struct Answered {
     pub(super) constraint: Constraint,
     pub(super) started: bool,

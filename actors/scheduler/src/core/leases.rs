@@ -1,4 +1,4 @@
-//! Leases: which executor has which test, and how many attempts a test has had.
+//! Tracks which executor holds which test, and how many attempts each test has had.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -8,10 +8,11 @@ use flotilla_messages::TestGroup;
 
 use super::table::Index;
 
-/// More time than this between two ticks means that this process was stopped, for which no peer is to blame.
+/// A longer gap between ticks means that this process was suspended, which must not count against
+/// any peer.
 const MAX_TICK: Duration = Duration::from_secs(2);
 
-/// A lease that its executor has not answered.
+/// An outstanding lease.
 pub(super) struct Leased {
     pub(super) index: Index,
     pub(super) executor: ExecutorId,
@@ -19,53 +20,57 @@ pub(super) struct Leased {
     pub(super) attempt: u32,
     pub(super) since: Instant,
     pub(super) started: Option<Instant>,
-    pub(super) company: Company,
+    pub(super) overlap: Overlap,
     /// How long the test waited at its executor, as measured and reported by the executor.
     pub(super) queued: Option<Duration>,
-    /// True if the result counts. A withdrawn lease is not live; it takes up credit until it is answered.
+    /// Whether the lease has not been withdrawn. A withdrawn lease's result is ignored, but it
+    /// occupies credit until the executor responds.
     pub(super) live: bool,
-    /// The test's group, which no other test may enter until this lease is answered.
+    /// The test's group, which is locked until this lease is answered.
     group: Option<TestGroup>,
-    /// If the lease is not live and a group waits for its answer: when that was last seen, and the wait until then.
+    /// For a withdrawn lease that blocks its group: when it was last checked, and the total wait up
+    /// to then.
     withdrawn: Option<(Instant, Duration)>,
 }
 
 /// Whether other tests were running on its executor when a test started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Company {
-    /// Some were, or that is not known.
+pub(super) enum Overlap {
+    /// Other tests were running, or this is unknown.
     Others,
-    /// None was. The executor had started this many tests by then.
+    /// No other test was running. Contains the executor's count of started tests at that point.
     NoneAt(u64),
 }
 
-/// A lease that was live and no longer is.
+/// A lease that has just been withdrawn.
 pub(super) struct Dropped {
     pub(super) executor: ExecutorId,
-    /// True if the test has no live lease left.
+    /// Whether this was the test's last live lease.
     pub(super) was_last: bool,
 }
 
-/// All leases that are not answered.
+/// All outstanding leases.
 ///
-/// Invariant: `copies` lists every live lease of each test that has more than one, and perhaps of tests that had.
+/// Invariant: `copies` lists every live lease of each test that has more than one. It may also list
+/// tests that are down to a single lease.
 #[derive(Default)]
 pub(super) struct Leases {
     out: BTreeMap<LeaseId, Leased>,
-    /// The keys of `out`, oldest first, at the number of their executor.
+    /// The keys of `out`, oldest first, indexed by executor id.
     by_executor: Vec<VecDeque<LeaseId>>,
     /// How many of `out` are live.
     live: usize,
     copies: BTreeMap<Index, Vec<LeaseId>>,
-    /// The lease that each group waits for.
+    /// The lease that currently holds each group.
     groups: BTreeMap<TestGroup, LeaseId>,
     last: u64,
-    /// The attempts so far of tests that needed more than one.
+    /// The attempt counts of tests that needed more than one.
     attempts: BTreeMap<Index, u32>,
 }
 
 impl Leases {
-    /// Leases a test to an executor, as the test's next attempt. Its group, if it has one, must be free.
+    /// Leases a test to an executor, as the test's next attempt. Its group, if it has one, must be
+    /// free.
     pub(super) fn add(
         &mut self,
         now: Instant,
@@ -83,7 +88,7 @@ impl Leases {
             attempt,
             since: now,
             started: None,
-            company: Company::Others,
+            overlap: Overlap::Others,
             queued: None,
             live: true,
             group,
@@ -105,8 +110,12 @@ impl Leases {
         !self.groups.contains_key(&group)
     }
 
-    /// Returns the executors that have had a withdrawn lease for which a group waits for at least this long.
-    pub(super) fn not_given_back(&mut self, now: Instant, patience: Duration) -> Vec<ExecutorId> {
+    /// Returns the executors whose withdrawn leases have blocked a group for at least `timeout`.
+    pub(super) fn overdue_withdrawals(
+        &mut self,
+        now: Instant,
+        timeout: Duration,
+    ) -> Vec<ExecutorId> {
         let mut late = Vec::new();
         for lease in self.groups.values() {
             let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else {
@@ -115,14 +124,15 @@ impl Leases {
             let (seen, waited) = leased.withdrawn.get_or_insert((now, Duration::ZERO));
             *waited += now.saturating_duration_since(*seen).min(MAX_TICK);
             *seen = now;
-            if *waited >= patience {
+            if *waited >= timeout {
                 late.push(leased.executor);
             }
         }
         late
     }
 
-    /// Records that `lease` is one of several live leases of its test. `beside`: the only one so far, if it is live.
+    /// Records `lease` as a copy of its test. `beside` is the lease that was copied, if it is still
+    /// live.
     pub(super) fn add_copy(&mut self, index: Index, beside: Option<LeaseId>, lease: LeaseId) {
         match (self.copies.get_mut(&index), beside) {
             (Some(copies), _) => copies.push(lease),
@@ -148,8 +158,8 @@ impl Leases {
             .filter(|leased| leased.executor == executor)
     }
 
-    /// Takes out a lease that its executor has answered. The flag is true if the lease was live and its test has no
-    /// other live lease.
+    /// Removes a lease that its executor has answered. The flag is true if it was the test's last
+    /// live lease.
     pub(super) fn answered(
         &mut self,
         executor: ExecutorId,
@@ -165,8 +175,8 @@ impl Leases {
         Some((leased, was_last))
     }
 
-    /// Takes out all leases of an executor. Returns those that were live, oldest first, each with a flag that is true
-    /// if its test has no other live lease.
+    /// Removes all leases of an executor. Returns the live ones, oldest first, each with a flag
+    /// that is true if it was the test's last live lease.
     pub(super) fn lost(&mut self, executor: ExecutorId) -> Vec<(Leased, bool)> {
         let had: Vec<LeaseId> = self.held_by(executor).map(|(lease, _)| lease).collect();
         let lost = had
@@ -175,7 +185,7 @@ impl Leases {
         lost.filter(|(leased, _)| leased.live).collect()
     }
 
-    /// Marks a lease as no longer live: its result will not count. Returns `None` if it was not live before.
+    /// Withdraws a lease, so that its result is ignored. Returns `None` if it was not live.
     pub(super) fn withdraw(&mut self, lease: LeaseId) -> Option<Dropped> {
         let leased = self.out.get_mut(&lease)?;
         if !leased.live {
@@ -210,13 +220,13 @@ impl Leases {
             .unwrap_or_else(|| vec![lease])
     }
 
-    /// Returns the live leases of a test that has, or had, several. If one of them was just answered, these are the
-    /// others.
+    /// Returns the live leases of a test that has, or had, several. If one of them was just
+    /// answered, these are the others.
     pub(super) fn other_copies(&self, index: Index) -> Vec<LeaseId> {
         self.copies.get(&index).cloned().unwrap_or_default()
     }
 
-    /// Returns another executor than this one on which the test runs, if it has copies.
+    /// Returns an executor other than `than` on which a copy of the test is running.
     pub(super) fn runs_elsewhere(&self, index: Index, than: ExecutorId) -> Option<ExecutorId> {
         let mut copies = self
             .copies
@@ -261,7 +271,7 @@ impl Leases {
         own.filter_map(|&lease| Some((lease, self.out.get(&lease)?)))
     }
 
-    /// Counts an attempt: the test's next lease has a higher number.
+    /// Records an attempt, so that the test's next lease has a higher attempt number.
     pub(super) fn count_attempt(&mut self, index: Index, attempt: u32) {
         let made = self.attempts.entry(index).or_default();
         *made = (*made).max(attempt);
@@ -301,14 +311,14 @@ mod tests {
         let now = Instant::now();
         let group = TestGroup::named("db");
         let (lease, _) = leases.add(now, ALICE, 7, Some(group));
-        let patience = MAX_TICK;
+        let timeout = MAX_TICK;
         assert!(
-            leases.not_given_back(now, Duration::ZERO).is_empty(),
+            leases.overdue_withdrawals(now, Duration::ZERO).is_empty(),
             "it is live"
         );
         leases.withdraw(lease);
-        assert!(!leases.is_free(group) && leases.not_given_back(now, patience).is_empty());
-        assert_eq!(leases.not_given_back(now + patience, patience), [ALICE]);
+        assert!(!leases.is_free(group) && leases.overdue_withdrawals(now, timeout).is_empty());
+        assert_eq!(leases.overdue_withdrawals(now + timeout, timeout), [ALICE]);
         leases.answered(ALICE, lease);
         assert!(leases.is_free(group) && leases.is_free(TestGroup::named("other")));
     }

@@ -1,14 +1,14 @@
-//! Executors that are lost or given up, and what becomes of their tests.
+//! Handles lost and quarantined executors, and reassigns their tests.
 //!
-//! Each death of an executor gives strikes to the tests that were running. A test with enough strikes is a *suspect*: a
-//! peer runs it only while it runs nothing else for this run. Only a death during such an *isolated* attempt is the test's
-//! own.
+//! When an executor dies, the tests that it was running receive strikes. A test with enough strikes
+//! is a *suspect*, which a peer only runs while it has no other test from this run. Only a death
+//! during such an *isolated* attempt is blamed on the test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{Death, ExecutorId};
-use flotilla_messages::{EventKind, InfraError, PeerNews, PeerPart, Place, Why};
+use flotilla_messages::{EventKind, InfraError, PeerRole, PeerUpdate, Place, Why};
 
 use super::SchedulerCore;
 use super::assign::taken_back;
@@ -18,10 +18,10 @@ use super::leases::Leased;
 use super::table::Index;
 use crate::aggregator::AggregatorMsg;
 
-/// How an executor has left the run. The texts are for display.
+/// How an executor left the run. The strings are for display.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Loss<'a> {
-    /// In order, after its last test.
+    /// Gracefully, after its last test.
     Drained,
     /// A test that was running may be the cause.
     Death(Death, &'a str),
@@ -30,25 +30,26 @@ pub(super) enum Loss<'a> {
 }
 
 impl SchedulerCore {
-    /// Removes an executor. Returns it, and its live leases as [`Leases::lost`](super::Leases::lost) does.
+    /// Removes an executor. Returns it, and its live leases as
+    /// [`Leases::lost`](super::Leases::lost) does.
     fn remove(&mut self, executor: ExecutorId) -> Option<(Executor, Vec<(Leased, bool)>)> {
         self.outbox.forget(executor);
         self.confirmations.executors_changed();
         Some((self.executors.remove(executor)?, self.leases.lost(executor)))
     }
 
-    /// Excludes a peer from further tests in this run, and gives the tests that it has to others.
+    /// Excludes a peer from the rest of the run, and reassigns its tests.
     pub(super) fn quarantine(&mut self, peer: &str, why: &str, effects: &mut Vec<Effect>) {
         if !self.executors.quarantine(peer) {
             return;
         }
-        let notice = format!("{peer} gets no more tests: {why}");
+        let notice = format!("{peer} is excluded from the run: {why}");
         log::debug!("{notice}");
         effects.push(Effect::notice(notice.clone()));
-        let part = PeerPart::Out {
+        let part = PeerRole::Out {
             reason: why.to_owned(),
         };
-        effects.push(Effect::event(EventKind::Peer(PeerNews {
+        effects.push(Effect::event(EventKind::Peer(PeerUpdate {
             peer: peer.to_owned(),
             part,
         })));
@@ -68,7 +69,7 @@ impl SchedulerCore {
                 } else if was_last && !self.ending.has_begun() {
                     self.requeue(
                         &leased,
-                        taken_back(gone.place.clone(), "it gets no more tests"),
+                        taken_back(gone.place.clone(), "it is excluded from the run"),
                     );
                 }
             }
@@ -76,12 +77,13 @@ impl SchedulerCore {
         self.last_lost = Some(notice);
     }
 
-    /// Takes back up to this many tests that the executor has not started, the last ones first.
+    /// Reclaims up to `max` tests that the executor has not started, newest first.
     pub(super) fn take_back(&mut self, executor: ExecutorId, max: usize, why: &str) {
         if max == 0 {
             return;
         }
-        // Last first, since each is put at the front of the queue.
+        // Iterate in reverse to preserve the order, since each test is put at the front of the
+        // queue.
         for lease in self
             .movable(executor, self.leases.last())
             .into_iter()
@@ -97,7 +99,7 @@ impl SchedulerCore {
         }
     }
 
-    /// Gives the tests of an executor to others.
+    /// Removes a lost executor, and reassigns its tests.
     pub(super) fn lost(
         &mut self,
         now: Instant,
@@ -133,7 +135,8 @@ impl SchedulerCore {
             );
         }
         let mut moved = 0;
-        // Last first, since each is put at the front of the queue.
+        // Iterate in reverse to preserve the order, since each test is put at the front of the
+        // queue.
         for (leased, was_last) in had.into_iter().rev() {
             let index = leased.index;
             if leased.started.is_some() {
@@ -152,7 +155,8 @@ impl SchedulerCore {
                 && death.is_some()
                 && self.strikes.exhausted(index).is_some()
             {
-                // The test keeps killing executors, but it has failed before, and that failure is a verdict.
+                // The test keeps killing executors, but it has already failed once, so that failure
+                // becomes its verdict.
                 self.end_reruns_of(index, effects);
             } else if self.reruns.has(index) {
                 moved += 1;
@@ -181,10 +185,11 @@ impl SchedulerCore {
         self.last_lost = Some(reason.to_owned());
     }
 
-    /// Whether this executor may run this test now, as far as the test's strikes are concerned.
+    /// Whether the test's strikes allow this executor to run it now.
     ///
-    /// This machine runs suspects like any test, as it would without peers. A peer runs them last, one at a time.
-    pub(super) fn may_risk(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
+    /// This machine runs suspects like any test, as it would without peers. A peer runs them last,
+    /// one at a time.
+    pub(super) fn strikes_allow(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
         if !self.needs_isolation(id, index) {
             return true;
         }
@@ -192,7 +197,7 @@ impl SchedulerCore {
             executor.is_usable()
                 && executor.fits(self.table.constraint(index))
                 && !self.strikes.died_on(index, &executor.place)
-                && !self.has_failed_to_run(id, index)
+                && !self.is_barred_from(id, index)
         };
         let Some(executor) = self
             .executors
@@ -201,19 +206,20 @@ impl SchedulerCore {
         else {
             return false;
         };
-        // A peer on which the test has died is tried again only if no other is left: the fault may be that peer's.
+        // Retry on a peer that died while running this test only if no other peer is left, since
+        // that peer may be at fault.
         self.table.waiting() == 0
             && self.strikes.is_due(now, index)
             && (is_untried((id, executor)) || !self.executors.iter().any(is_untried))
     }
 
-    /// Whether this executor may run nothing beside this test.
+    /// Whether this executor must run this test in isolation.
     pub(super) fn needs_isolation(&self, id: ExecutorId, index: Index) -> bool {
         self.strikes.is_suspect(index) && !self.executors.is_local(id)
     }
 
-    /// Gives up a test that is neither queued nor leased, if it is a suspect that nobody is left to try. Returns whether
-    /// it did.
+    /// Abandons a test that is neither queued nor leased, if it is a suspect that has used up its
+    /// attempts. Returns whether it was abandoned.
     pub(super) fn give_up_suspect(&self, index: Index, effects: &mut Vec<Effect>) -> bool {
         if self.runs_locally(index) {
             return false;
@@ -225,9 +231,9 @@ impl SchedulerCore {
         true
     }
 
-    /// Returns the report of a test that stays without a verdict.
+    /// Returns the effect that reports a test as an infrastructure error.
     pub(super) fn given_up(&self, index: Index, reason: String) -> Effect {
-        log::debug!("{:?} is given up: {reason}", self.table.id(index));
+        log::debug!("abandoning {:?}: {reason}", self.table.id(index));
         Effect::Tell(AggregatorMsg::GivenUp(InfraError {
             test: self.table.id(index),
             reason,
@@ -235,7 +241,7 @@ impl SchedulerCore {
     }
 }
 
-/// Tells the user that a peer is gone, and how many of its tests will run elsewhere.
+/// Returns the notice that a peer is gone, including how many of its tests will run elsewhere.
 fn loss_notice(peer: &str, loss: Loss<'_>, reason: &str, moved: usize) -> Effect {
     let what = if matches!(loss, Loss::Drained) {
         format!("{peer} has left")
@@ -249,8 +255,8 @@ fn loss_notice(peer: &str, loss: Loss<'_>, reason: &str, moved: usize) -> Effect
     })
 }
 
-/// Returns the tests that an executor was running. Starts are reported with a delay, so the first leases fill the
-/// slots that seem to be free.
+/// Returns the tests that an executor was probably running. Starts are reported with a delay, so
+/// the oldest queued leases are assumed to occupy any slots that appear free.
 fn running(executor: &Executor, had: &[(Leased, bool)]) -> Vec<Index> {
     let (started, waiting): (Vec<&Leased>, _) = had
         .iter()
@@ -265,23 +271,23 @@ fn running(executor: &Executor, had: &[(Leased, bool)]) -> Vec<Index> {
         .collect()
 }
 
-/// The strikes that make a test a suspect: two deaths of job processes, or six of daemons, which people kill far more often
-/// than tests do.
+/// The number of strikes that makes a test a suspect. This takes two job process deaths but six
+/// daemon deaths, because daemons are killed by people far more often than by tests.
 const SUSPECT_STRIKES: u32 = 6;
 const JOB_DEATH_STRIKES: u32 = 3;
 const DAEMON_DEATH_STRIKES: u32 = 1;
 /// Connections that break within this time of one another may have a common cause.
 const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(3);
-/// The pause after the first isolated attempt that died. It doubles each time, up to 32 s.
+/// The backoff after the first isolated attempt dies. It doubles each time, up to 32 s.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 
-/// The evidence against tests.
+/// Tracks which tests may be killing executors.
 pub(super) struct Strikes {
     /// The number of isolated attempts that a suspect gets.
     retries: u32,
     tests: BTreeMap<Index, StrikeRecord>,
     last_break: Option<Break>,
-    /// Tests that no longer go to peers while tests run on this machine.
+    /// Tests that are pinned to this machine for as long as it runs tests.
     kept_local: BTreeSet<Index>,
 }
 
@@ -299,7 +305,7 @@ struct StrikeRecord {
 struct Break {
     at: Instant,
     running: Vec<Index>,
-    /// Whether `running` got strikes for it.
+    /// Whether the tests in `running` received strikes for this break.
     counted: bool,
 }
 
@@ -345,7 +351,7 @@ impl Strikes {
             };
             record.last = format!("{}: {reason}", place.peer().unwrap_or("this machine"));
             log::debug!(
-                "test {index} of the listing has {} strikes (isolated: {isolated})",
+                "test {index} has {} strikes (isolated: {isolated})",
                 record.strikes
             );
             if isolated {
@@ -355,8 +361,9 @@ impl Strikes {
         }
     }
 
-    /// Records a broken connection. If another one has just broken with other tests, no test explains both: takes the
-    /// strikes for that one back, and returns true.
+    /// Records a broken connection. If another connection has just broken while running different
+    /// tests, no single test explains both, so this revokes the strikes for the earlier break and
+    /// returns true.
     fn broke_together(&mut self, now: Instant, running: &[Index]) -> bool {
         let other = self.last_break.take().filter(|last| {
             now.saturating_duration_since(last.at) < COMMON_CAUSE_WINDOW
@@ -404,7 +411,7 @@ impl Strikes {
             .is_some_and(|record| record.isolated.contains(place))
     }
 
-    /// Returns what was seen of a suspect, once it has had all its isolated attempts.
+    /// Describes a suspect's deaths, if it has used up its isolated attempts.
     pub(super) fn exhausted(&self, index: Index) -> Option<String> {
         let record = self
             .suspect(index)
@@ -417,7 +424,7 @@ impl Strikes {
         Some(format!("its executor died {when}, last on {}", record.last))
     }
 
-    /// Keeps the test off peers from now on.
+    /// Pins the test to this machine.
     pub(super) fn keep_local(&mut self, index: Index) {
         self.kept_local.insert(index);
     }

@@ -1,22 +1,25 @@
-//! Reruns of tests with unexpected outcomes: a test that is as expected in a rerun is flaky, one that never is has
-//! failed.
+//! Reruns tests with unexpected outcomes. A test that has the expected outcome in a rerun is flaky;
+//! one that never does has failed.
 //!
-//! Tests run again when no other test waits. Then a slot is free that nothing else needs, and what disturbed the test
-//! may be over. An engine that fails everything has also shown it before time is spent on reruns. Reruns go first only
-//! if the number of failures is about to end the run.
+//! Reruns are scheduled once no other test is queued. By then a slot is free anyway, any transient
+//! interference may be over, and an engine that fails everything has been detected before time is
+//! wasted on reruns. Reruns only go first if the failure limit is about to stop the run.
 //!
-//! If this machine runs tests, all reruns happen here, as [confirmations](super::confirm) do: a peer that passes
-//! everything must not turn its failures into flaky tests. Otherwise, another peer runs them if there is one.
+//! If this machine runs tests, all reruns happen here, like [confirmations](super::confirm), so
+//! that a peer that passes everything cannot turn failures into flaky tests. Otherwise, they go to
+//! a different peer if there is one.
 //!
-//! A peer's unexpected result that is being confirmed is not yet an attempt that counts. If the confirmation is as
-//! expected, the peer is in doubt and not the test. If the confirmation is unexpected, it is the first attempt.
+//! A peer's unexpected result does not count as an attempt while it is being confirmed. If the
+//! confirmation has the expected outcome, the peer is blamed rather than the test. Otherwise, the
+//! confirmation is the first attempt.
 //!
 //! # Serial tests
 //!
-//! Node's runner starts serial tests last, one at a time. Running them beside others, or in a network namespace of their
-//! own, saves time, but must not change a verdict. So a serial test that failed in that way runs once more, on an executor
-//! that has nothing else, and that result is its verdict. The failure stays in the reports, since it may as well be the
-//! test's own, and it counts if the run stops before.
+//! Node's runner starts serial tests last, one at a time. Running them alongside other tests, or in
+//! separate network namespaces, saves time but must not change a verdict. A serial test that failed
+//! under those conditions therefore runs once more on an otherwise idle executor, and that result
+//! is its verdict. The original failure stays in the reports, since it may be genuine, and it
+//! becomes the verdict if the run stops first.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +38,7 @@ use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::Reruns;
 
 impl SchedulerCore {
-    /// Handles an attempt that counts: the test either runs again or gets this as its verdict.
+    /// Handles an accepted attempt: either reruns the test or makes this its verdict.
     pub(super) fn count_attempt(
         &mut self,
         index: Index,
@@ -48,23 +51,24 @@ impl SchedulerCore {
             self.end_reruns_of(index, effects);
             return;
         }
-        if self.reruns.solitary.remove(&index)
-            && let Some(notice) = solitude_notice(&attempt)
+        if self.reruns.solo.remove(&index)
+            && let Some(notice) = solo_notice(&attempt)
         {
             effects.push(notice);
         }
-        // The attempt alone comes on top of the ordinary reruns, so it is granted before their limits are looked at.
-        let needs_solitude = !is_final && self.needs_solitude(index, &attempt);
-        if needs_solitude {
-            self.reruns.solitary.insert(index);
-        } else if is_final || !self.is_run_again(index, attempt.retries(), effects) {
+        // The solo attempt is in addition to the ordinary reruns, so it is granted before their
+        // limits are checked.
+        let needs_solo_rerun = !is_final && self.needs_solo_rerun(index, &attempt);
+        if needs_solo_rerun {
+            self.reruns.solo.insert(index);
+        } else if is_final || !self.decide_rerun(index, attempt.retries(), effects) {
             let earlier = self.reruns.take(index).unwrap_or_default().attempts;
             self.verdict(index, attempt, earlier, refuted, effects);
             return;
         }
         let test = self.table.id(index);
         log::debug!(
-            "{test:?} runs again after attempt {} (alone: {needs_solitude})",
+            "{test:?} runs again after attempt {} (alone: {needs_solo_rerun})",
             attempt.number
         );
         self.withdraw_copies(index);
@@ -77,9 +81,9 @@ impl SchedulerCore {
         self.reruns.push(index, attempt);
     }
 
-    /// Decides whether this test, which was unexpected, gets another attempt. `own`: its own number of reruns. Ends all
-    /// reruns if too many tests were unexpected.
-    fn is_run_again(&mut self, index: Index, own: Option<u32>, effects: &mut Vec<Effect>) -> bool {
+    /// Decides whether to rerun a test after an unexpected outcome. `own` is the test's own retry
+    /// count. Cancels all reruns if too many tests have failed.
+    fn decide_rerun(&mut self, index: Index, own: Option<u32>, effects: &mut Vec<Effect>) -> bool {
         if self.ending.has_begun() || self.table.is_done(index) {
             return false;
         }
@@ -99,7 +103,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Ends the reruns of a test: its last attempt becomes its verdict. Does nothing if the test does not run again.
+    /// Cancels a test's reruns, making its last attempt the verdict. Does nothing if the test is
+    /// not being rerun.
     pub(super) fn end_reruns_of(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(Failing {
             attempts: mut earlier,
@@ -117,25 +122,27 @@ impl SchedulerCore {
         }
     }
 
-    /// Ends the reruns of all tests.
+    /// Cancels the reruns of all tests.
     pub(super) fn end_reruns(&mut self, effects: &mut Vec<Effect>) {
         while let Some(&index) = self.reruns.tests.keys().next() {
             self.end_reruns_of(index, effects);
         }
     }
 
-    /// Whether the failures and the pending reruns together reach the failure limit. If so, reruns go first.
+    /// Whether the failures and the pending reruns together reach the failure limit. If so, reruns
+    /// go first.
     pub(super) fn reruns_are_urgent(&self) -> bool {
         self.reruns.waiting() > 0 && self.failures.would_be_too_many(self.reruns.len())
     }
 
-    /// Leases the longest test that runs again to this executor. Returns whether there was one for it.
+    /// Leases the longest pending rerun to this executor. Returns whether there was one that it can
+    /// run.
     pub(super) fn run_again(&mut self, now: Instant, id: ExecutorId) -> bool {
         let next = self
             .reruns
             .longest(|index| self.may_run_again(now, id, index));
         let Some(index) = next else { return false };
-        let why = if self.reruns.wants_solitude(index) {
+        let why = if self.reruns.must_run_alone(index) {
             Why::Alone
         } else {
             Why::Rerun
@@ -153,23 +160,24 @@ impl SchedulerCore {
         let Some(executor) = self.executors.get(id) else {
             return false;
         };
-        if self.reruns.wants_solitude(index) && executor.leased > 0 {
+        if self.reruns.must_run_alone(index) && executor.leased > 0 {
             return false;
         }
         if self.runs_locally(index) {
             return executor.is_local();
         }
         if self.strikes.is_suspect(index) && self.strikes.exhausted(index).is_none() {
-            return self.may_risk(now, id, index);
+            return self.strikes_allow(now, id, index);
         }
         let constraint = self.table.constraint(index);
-        // A peer that passes everything would make the test look flaky, so peers that are known to fail tests come first.
-        // Among those, a second opinion is worth more than another from the peer on which the test failed.
+        // A peer that passes everything would make the test look flaky, so prefer peers that are
+        // known to report failures. Among those, prefer a different peer from the one where the
+        // test last failed.
         let last = self.reruns.last_attempt(index).map(|last| &last.place);
         let rank = |executor: &Executor| {
             let record = executor.place.peer().and_then(|peer| self.trust.get(peer));
             (
-                record.is_some_and(TrackRecord::can_fail),
+                record.is_some_and(TrackRecord::has_confirmed_failure),
                 Some(&executor.place) != last,
             )
         };
@@ -179,12 +187,14 @@ impl SchedulerCore {
         !self.executors.working().any(is_better)
     }
 
-    /// Notes whether the attempt of this lease, which has just been answered, was disturbed.
-    pub(super) fn note_company(&mut self, leased: &Leased) {
+    /// Records whether a serial test that has just finished ran alongside other tests or in a
+    /// network namespace.
+    pub(super) fn note_overlap(&mut self, leased: &Leased) {
         if self.table.constraint(leased.index).serial {
             let executor = self.executors.get(leased.executor);
-            let disturbed =
-                executor.is_some_and(|it| it.isolates_serial || it.had_company(leased.company));
+            let disturbed = executor.is_some_and(|executor| {
+                executor.isolates_serial || executor.overlapped(leased.overlap)
+            });
             if disturbed && !self.reruns.policy.never_alone {
                 self.reruns.disturbed.insert(leased.index);
             } else {
@@ -193,17 +203,17 @@ impl SchedulerCore {
         }
     }
 
-    /// Whether this attempt, which has failed, must be repeated alone.
-    fn needs_solitude(&self, index: Index, attempt: &Attempt) -> bool {
+    /// Whether this failed attempt must be repeated with no other tests running.
+    fn needs_solo_rerun(&self, index: Index, attempt: &Attempt) -> bool {
         self.reruns.disturbed.contains(&index)
             && matches!(attempt.ending, LeaseResult::Judged(_))
             && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
     }
 
-    /// Whether an executor must get no further tests, so that a test can run alone there.
-    pub(super) fn is_being_emptied(&self, id: ExecutorId) -> bool {
+    /// Whether an executor is being drained, so that a test can run alone on it.
+    pub(super) fn is_draining(&self, id: ExecutorId) -> bool {
         self.reruns_are_urgent()
-            && self.reruns.waits_for_solitude()
+            && self.reruns.has_pending_solo()
             && self
                 .executors
                 .get(id)
@@ -211,10 +221,10 @@ impl SchedulerCore {
     }
 }
 
-/// Tells the user how an attempt alone ended.
-fn solitude_notice(attempt: &Attempt) -> Option<Effect> {
+/// Returns the notice that reports the result of a solo attempt.
+fn solo_notice(attempt: &Attempt) -> Option<Effect> {
     let how = if attempt.as_expected() {
-        "but not alone; that verdict counts"
+        "but not alone; using that result"
     } else {
         "and again alone"
     };
@@ -224,7 +234,7 @@ fn solitude_notice(attempt: &Attempt) -> Option<Effect> {
     )))
 }
 
-/// All tests that run again.
+/// All tests that are being rerun.
 #[derive(Default)]
 pub(super) struct RerunQueue {
     policy: Reruns,
@@ -232,14 +242,14 @@ pub(super) struct RerunQueue {
     /// The tests in `tests` that wait for a lease.
     to_run: Vec<Index>,
     /// The tests in `tests` that must run alone.
-    solitary: BTreeSet<Index>,
-    /// The serial tests whose last attempt had other tests beside it.
+    solo: BTreeSet<Index>,
+    /// The serial tests whose last attempt ran alongside other tests or in a network namespace.
     disturbed: BTreeSet<Index>,
-    /// Number of tests that were unexpected in their first attempt that counts.
-    at_first: u64,
+    /// Number of tests whose first accepted attempt was unexpected.
+    first_failures: u64,
 }
 
-/// A test that runs again.
+/// A test that is being rerun.
 #[derive(Default)]
 struct Failing {
     /// The test's attempts so far, all unexpected.
@@ -253,7 +263,8 @@ struct Failing {
 enum NextAttempt {
     Yes,
     No,
-    /// No, and no other test does from now on, because this many were unexpected in their first attempt.
+    /// No, and neither does any other test from now on, because this many tests had an unexpected
+    /// first attempt.
     TooMany(u64),
 }
 
@@ -265,7 +276,7 @@ impl RerunQueue {
         }
     }
 
-    /// Whether this test runs again and has no verdict yet.
+    /// Whether this test is being rerun and has no verdict yet.
     pub(super) fn has(&self, index: Index) -> bool {
         self.tests.contains_key(&index)
     }
@@ -283,16 +294,17 @@ impl RerunQueue {
         self.to_run.len()
     }
 
-    /// Returns the most reruns that would follow this attempt if it were unexpected and the first.
+    /// Returns the maximum number of reruns that would follow if this were an unexpected first
+    /// attempt.
     pub(super) fn count_for(&self, attempt: &Attempt) -> u32 {
-        if self.at_first >= self.policy.max_tests {
+        if self.first_failures >= self.policy.max_tests {
             return 0;
         }
         self.policy.count.or(attempt.retries()).unwrap_or_default()
     }
 
-    /// Decides whether a test gets another attempt. `own`: the test's own number of reruns. Call this once for each
-    /// unexpected attempt, since it counts them.
+    /// Decides whether a test gets another attempt. `own` is the test's own retry count. Call this
+    /// exactly once per unexpected attempt, since it counts them.
     fn admit(&mut self, index: Index, own: Option<u32>) -> NextAttempt {
         let Reruns {
             count, max_tests, ..
@@ -308,9 +320,9 @@ impl RerunQueue {
                 NextAttempt::No
             };
         }
-        self.at_first += 1;
-        if self.at_first > max_tests {
-            NextAttempt::TooMany(self.at_first)
+        self.first_failures += 1;
+        if self.first_failures > max_tests {
+            NextAttempt::TooMany(self.first_failures)
         } else {
             NextAttempt::Yes
         }
@@ -325,21 +337,21 @@ impl RerunQueue {
     }
 
     /// Whether the next attempt at this test must have its executor to itself.
-    pub(super) fn wants_solitude(&self, index: Index) -> bool {
-        self.solitary.contains(&index)
+    pub(super) fn must_run_alone(&self, index: Index) -> bool {
+        self.solo.contains(&index)
     }
 
     /// Whether any test that must run alone waits for a lease.
-    fn waits_for_solitude(&self) -> bool {
-        self.solitary.iter().any(|index| {
+    fn has_pending_solo(&self) -> bool {
+        self.solo.iter().any(|index| {
             self.tests
                 .get(index)
                 .is_some_and(|test| test.lease.is_none())
         })
     }
 
-    /// Returns the waiting test whose last attempt took longest, among those that `may` run now; of equally long ones,
-    /// the first.
+    /// Returns the queued test whose last attempt took longest, among those that `may` run now.
+    /// Ties go to the earliest.
     fn longest(&self, may: impl Fn(Index) -> bool) -> Option<Index> {
         let waiting = self
             .to_run
@@ -359,7 +371,7 @@ impl RerunQueue {
         self.stop_waiting(index);
     }
 
-    /// Queues a test again whose attempt ended without a result.
+    /// Requeues a test whose attempt ended without a result.
     pub(super) fn put_back(&mut self, index: Index) {
         if self
             .tests
@@ -377,29 +389,29 @@ impl RerunQueue {
         }
     }
 
-    /// Whether a rerun leaves the failures before it standing, so that the last of them becomes the verdict. `is_accepted`:
-    /// the rerun's outcome would not make the run fail.
+    /// Whether a rerun must be discarded, so that the last failure before it becomes the verdict.
+    /// `is_accepted` means that the rerun's outcome would not fail the run.
     fn is_inconclusive(&self, index: Index, rerun: &Attempt, is_accepted: bool) -> bool {
         let Some(Failing { attempts, .. }) = self.tests.get(&index) else {
             return false;
         };
-        let tests_other_files =
+        let used_other_files =
             rerun.ran_with_changes() && !attempts.last().is_some_and(Attempt::ran_with_changes);
-        // A test that has crashed and then fails as it is known to would otherwise count as flaky.
+        // Otherwise a crash followed by a known failure would count as merely flaky.
         let hides_crash =
             is_accepted && !rerun.is_pass() && attempts.iter().any(Attempt::is_strict_crash);
-        rerun.is_skipped() || tests_other_files || hides_crash
+        rerun.is_skipped() || used_other_files || hides_crash
     }
 
-    /// Returns the last attempt at a test that runs again.
+    /// Returns the last attempt of a test that is being rerun.
     fn last_attempt(&self, index: Index) -> Option<&Attempt> {
         self.tests.get(&index)?.attempts.last()
     }
 
-    /// Takes out a test that gets no further attempt.
+    /// Removes a test that will not be rerun again.
     fn take(&mut self, index: Index) -> Option<Failing> {
         let failing = self.tests.remove(&index)?;
-        self.solitary.remove(&index);
+        self.solo.remove(&index);
         if failing.lease.is_none() {
             self.stop_waiting(index);
         }

@@ -1,5 +1,5 @@
-//! The tests of a run, how long they are expected to take, and the queues in which they wait. An ordinary test takes
-//! thirteen bytes, since a run can have a million.
+//! The table of a run's tests, with their expected lengths and the queues in which they wait. A run
+//! can have a million tests, so an ordinary test only takes thirteen bytes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -14,7 +14,7 @@ const DONE: u8 = 2;
 /// The bits from this one up contain the [`Length`].
 const LENGTH_SHIFT: u32 = 2;
 
-/// All tests found so far, and the queues of those that wait.
+/// All tests found so far, and the queues of waiting tests.
 pub(super) struct Table {
     ids: Vec<u64>,
     flags: Vec<u8>,
@@ -24,9 +24,10 @@ pub(super) struct Table {
     builds: Option<Vec<u32>>,
     /// The tests that are serial.
     serial: BTreeSet<Index>,
-    /// Tests that were leased and put back, except those with a constraint.
+    /// Requeued tests that have no constraint.
     again: VecDeque<Index>,
-    /// Tests that cannot run beside some others, by what keeps them apart. They start as early as possible.
+    /// Tests that cannot run alongside certain others, by constraint. They start as early as
+    /// possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
     /// The priorities of the tests that have one.
     priorities: BTreeMap<Index, Priority>,
@@ -37,17 +38,18 @@ pub(super) struct Table {
     /// All other tests, by their length.
     plain: [VecDeque<Index>; Length::COUNT],
     /// One bit for each queue in `plain`: set if the queue is not empty.
-    filled: u64,
+    non_empty_plain: u64,
     /// The number of tests in all queues.
     waiting: usize,
     /// The number of tests that have their verdict.
     done: usize,
-    /// True if tests start in the order in which they were found.
+    /// Whether tests start in the order in which they were found.
     in_order: bool,
 }
 
 impl Table {
-    /// Creates an empty table. With `in_order`, tests start in the order in which they are found, whatever their length.
+    /// Creates an empty table. With `in_order`, tests start in the order in which they are found,
+    /// whatever their length.
     pub(super) fn new(in_order: bool) -> Self {
         Self {
             ids: Vec::new(),
@@ -61,21 +63,21 @@ impl Table {
             early: VecDeque::new(),
             early_lengths: BTreeMap::new(),
             plain: [const { VecDeque::new() }; Length::COUNT],
-            filled: 0,
+            non_empty_plain: 0,
             waiting: 0,
             done: 0,
             in_order,
         }
     }
 
-    /// Gives the tests of each build queues of their own. The table must be empty.
+    /// Uses separate queues for each build. The table must be empty.
     pub(super) fn separate_builds(&mut self) {
         self.builds = Some(Vec::new());
     }
 
     /// Adds a test that was found, with its expected duration, and queues it.
     pub(super) fn add(&mut self, entry: Entry, expected: Option<Duration>) {
-        // Memory cannot hold 2^32 tests.
+        // A run cannot have 2^32 tests: they would not fit in memory.
         let Ok(index) = Index::try_from(self.ids.len()) else {
             return;
         };
@@ -104,7 +106,8 @@ impl Table {
         let is_sorted =
             constraint.serial || (constraint.build.is_some() && !constraint.excludes_others());
         if is_sorted && entry.priority.is_none() {
-            // Longest first, behind those with a priority: many of them may run side by side.
+            // Many of these tests can run concurrently, so keep them sorted longest first, after
+            // those with a priority.
             let flags = &self.flags;
             let priorities = &self.priorities;
             let queue = self.constrained.entry(constraint).or_default();
@@ -112,7 +115,7 @@ impl Table {
                 priorities.contains_key(other)
                     || flags
                         .get(*other as usize)
-                        .is_some_and(|it| it >> LENGTH_SHIFT >= length.0)
+                        .is_some_and(|bits| bits >> LENGTH_SHIFT >= length.0)
             };
             queue.insert(queue.partition_point(is_before), index);
         } else if !constraint.is_unconstrained() {
@@ -125,13 +128,16 @@ impl Table {
             *self.early_lengths.entry(length).or_default() += 1;
         } else if let Some(queue) = self.plain.get_mut(usize::from(length.0)) {
             queue.push_back(index);
-            self.filled |= 1 << length.0;
+            self.non_empty_plain |= 1 << length.0;
         }
     }
 
-    /// Takes out the test to start next: one with a constraint that `may` run now, then one that was put back, then one
-    /// with a priority, then the longest. One with a constraint does not pass a test that was found before it, if that has
-    /// a priority or tests keep their order. The longest stays if it is known to take more than `max_seconds`.
+    /// Dequeues the next test to start. The order of preference is: a constrained test that `may`
+    /// run now, a requeued test, a prioritised test, and the longest test.
+    ///
+    /// A constrained test does not overtake an earlier test if that one has a priority or if the
+    /// listing order is preserved. The longest test is left queued if it is known to take more than
+    /// `max_seconds`.
     pub(super) fn next(
         &mut self,
         may: impl Fn(Constraint) -> bool,
@@ -148,7 +154,8 @@ impl Table {
         Some(next)
     }
 
-    /// Returns the constraint of the test to start next, if it has one: that of the longest queue whose tests `may` run now.
+    /// Returns the constraint of the next test to start, if it has one. The longest queue whose
+    /// tests `may` run now is preferred.
     fn next_constraint(&self, may: impl Fn(Constraint) -> bool) -> Option<Constraint> {
         let queues = self
             .constrained
@@ -180,19 +187,19 @@ impl Table {
         self.in_order
     }
 
-    /// Returns why the test starts before the others, if it does.
+    /// Returns the reason why the test is prioritised, if it is.
     pub(super) fn priority(&self, index: Index) -> Option<Priority> {
         self.priorities.get(&index).copied()
     }
 
-    /// Whether a test with a constraint waits that `may` run now.
+    /// Whether a constrained test that `may` run now is queued.
     pub(super) fn has_constrained(&self, may: impl Fn(Constraint) -> bool) -> bool {
         self.constrained
             .iter()
             .any(|(constraint, queue)| !queue.is_empty() && may(*constraint))
     }
 
-    /// Returns the number of waiting tests without those that have to wait for others of their group.
+    /// Returns the number of queued tests, excluding those that are blocked by their group.
     pub(super) fn ready(&self, is_free: impl Fn(TestGroup) -> bool) -> usize {
         let later = |(constraint, queue): (&Constraint, &VecDeque<Index>)| match constraint.group {
             Some(group) => queue.len() - usize::from(is_free(group) && !queue.is_empty()),
@@ -201,7 +208,8 @@ impl Table {
         self.waiting - self.constrained.iter().map(later).sum::<usize>()
     }
 
-    /// Returns, for each queue with tests, their constraint, the length of the first, and how many could run at once.
+    /// For each non-empty queue, returns its constraint, the length of its first test, and how many
+    /// of its tests could run concurrently.
     pub(super) fn queues(&self) -> impl Iterator<Item = (Constraint, Length, usize)> {
         let early = self
             .early_lengths
@@ -233,13 +241,13 @@ impl Table {
         Some(index)
     }
 
-    /// Whether a test waits that has neither a constraint nor a priority.
+    /// Whether a test with neither a constraint nor a priority is queued.
     pub(super) fn has_plain(&self) -> bool {
-        self.filled != 0
+        self.non_empty_plain != 0
     }
 
     fn longest(&mut self, max_seconds: f64) -> Option<Index> {
-        let length = self.filled.checked_ilog2()?;
+        let length = self.non_empty_plain.checked_ilog2()?;
         let known = Length(length as u8).known();
         if known.is_some_and(|seconds| seconds > max_seconds) {
             return None;
@@ -247,7 +255,7 @@ impl Table {
         let queue = self.plain.get_mut(length as usize)?;
         let index = queue.pop_front();
         if queue.is_empty() {
-            self.filled &= !(1 << length);
+            self.non_empty_plain &= !(1 << length);
         }
         index
     }
@@ -264,7 +272,7 @@ impl Table {
         queue.push_front(index);
     }
 
-    /// Returns what keeps the test from running beside others.
+    /// Returns the test's scheduling constraint.
     pub(super) fn constraint(&self, index: Index) -> Constraint {
         Constraint {
             heavy: self.flag(index, HEAVY),
@@ -328,8 +336,9 @@ impl Table {
     }
 }
 
-/// Which tests must not run while this one does: of HEAVY tests, only a few run at a time on one machine; of serial tests,
-/// only one in a network namespace; of the tests of a group, only one in the whole run.
+/// Restrictions on what may run concurrently with a test. Only a few HEAVY tests run at a time per
+/// machine, only one serial test per network namespace, and only one test of a group in the whole
+/// run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Constraint {
     pub(super) heavy: bool,
@@ -340,7 +349,8 @@ pub(super) struct Constraint {
 }
 
 impl Constraint {
-    /// Whether a machine runs about one such test at a time, however many slots it has.
+    /// Whether a machine can usually run only one test with this constraint at a time, regardless
+    /// of its slots.
     pub(super) fn runs_singly(self) -> bool {
         self.heavy || self.serial
     }
@@ -356,8 +366,8 @@ impl Constraint {
     }
 }
 
-/// A test's expected length: a power of the cube root of two in milliseconds, or unknown. Tests with a larger length
-/// start first.
+/// A test's expected length, either unknown or quantised to a power of the cube root of two
+/// milliseconds. Longer tests start first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Length(u8);
 
@@ -365,10 +375,10 @@ pub(super) struct Length(u8);
 const STEPS: f64 = 3.0;
 /// The step of all lengths from 2^(61/3) ms (22 minutes) up.
 const MAX_STEP: u8 = 61;
-/// The rank of an unknown length, just below the step that contains 100 ms: 3 log2(100), rounded down. Such tests start
-/// before those of less than 2^(19/3) = 81 ms.
+/// The rank of an unknown length, just below the step that contains 100 ms: 3 log2(100), rounded
+/// down. Such tests start before those of less than 2^(19/3) = 81 ms.
 const UNKNOWN: u8 = 19;
-/// The rank of an unknown length of a test marked SLOW.
+/// The rank of a test that is marked SLOW and whose length is unknown.
 const SLOW: u8 = 63;
 /// How many times longer than other tests a SLOW test of unknown length is assumed to take.
 const SLOW_FACTOR: f64 = 10.0;
@@ -405,7 +415,7 @@ impl Length {
     }
 }
 
-/// The time that a test of unknown length takes: a moving mean of the tests that ended last.
+/// The assumed duration of a test of unknown length: a moving average of recently finished tests.
 #[derive(Default)]
 pub(super) struct TypicalLength {
     mean: f64,
@@ -416,12 +426,12 @@ pub(super) struct TypicalLength {
 const TYPICAL_SAMPLES: u32 = 256;
 
 impl TypicalLength {
-    /// Returns the typical length in seconds; 1 while no test has ended.
+    /// Returns the typical length in seconds, or 1 until a test has finished.
     pub(super) fn seconds(&self) -> f64 {
         if self.is_measured() { self.mean } else { 1.0 }
     }
 
-    /// Whether any test has ended.
+    /// Whether any test has finished.
     pub(super) fn is_measured(&self) -> bool {
         self.samples > 0
     }

@@ -1,6 +1,6 @@
-//! What a run knows about the reliability of each peer, and which of its results are confirmed.
+//! Tracks the reliability of each peer, and selects which of its results to confirm.
 //!
-//! docs/design/cross-checks.md explains the numbers, and what sampling cannot find.
+//! docs/design/cross-checks.md describes the policy, and what sampling cannot detect.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,23 @@ use super::table::Index;
 use crate::aggregator::Attempt;
 use crate::options::{AUTO_CONFIRMED, ConfirmFailures};
 
-/// The number of passes, and of unexpected results, that are confirmed of each peer before sampling begins.
+/// How many of each peer's passes, and how many of its unexpected results, are confirmed before
+/// sampling starts.
 pub(super) const FIRST_CONFIRMED: usize = 3;
-/// One in this many expected results is confirmed, which adds less than 2 % to a green run. Both intervals are prime, so that
-/// the samples do not always hit the same variant.
+/// One in this many expected results is confirmed, which adds less than 2 % to a green run. Both
+/// intervals are prime, so that the samples do not always hit the same variant.
 const EXPECTED_INTERVAL: u64 = 59;
 /// One in this many unexpected results is confirmed.
 const UNEXPECTED_INTERVAL: u64 = 5;
-/// A peer is discredited when this many of its results were overruled. Fewer are put down to flaky tests.
+/// A peer is discredited once this many of its results have been overruled. Fewer are attributed to
+/// flaky tests.
 pub(super) const MAX_DIFFERENCES: u32 = 3;
 
 /// Who may confirm a result, if this machine can run the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Confirmer {
-    /// This machine or a reliable peer. Otherwise the samples of a large pool would overload this machine.
+    /// This machine or a reliable peer. Otherwise the samples of a large pool would overload this
+    /// machine.
     AnyReliable,
     /// Only this machine.
     ThisMachine,
@@ -31,7 +34,7 @@ pub(super) enum Confirmer {
 /// The track record of one peer.
 #[derive(Default)]
 pub(super) struct TrackRecord {
-    /// The numbers of its expected and of its other results that are being confirmed.
+    /// How many of its expected results and other results are currently being confirmed.
     open_expected: usize,
     open_others: usize,
     /// The number of its passes that were confirmed since it was last overruled.
@@ -40,21 +43,21 @@ pub(super) struct TrackRecord {
     confirmed_unexpected: usize,
     /// The number of its skips that were confirmed.
     confirmed_skips: usize,
-    /// The numbers of its results that sampling has counted.
+    /// How many of its results have been considered for sampling.
     seen_expected: u64,
     seen_unexpected: u64,
     /// The number of its results that were overruled.
     pub(super) differences: u32,
-    /// Whether a test has failed there only, after it was denied something.
+    /// Whether a test has failed only on this peer, with a permission error typical of confinement.
     pub(super) confines: bool,
-    /// Whether results of it have counted because no other machine was there to confirm them.
+    /// Whether any of its results were accepted unconfirmed because no other machine was available.
     pub(super) was_alone: bool,
-    /// The verdicts that rest on its word.
+    /// The verdicts that depend on this peer's results.
     pub(super) verdicts: Vec<(Index, Class)>,
 }
 
 impl TrackRecord {
-    /// Returns the counter of its results of this class that are being confirmed.
+    /// Returns the counter of pending confirmations for this class.
     pub(super) fn open(&mut self, class: Class) -> &mut usize {
         match class {
             Class::Expected => &mut self.open_expected,
@@ -71,19 +74,20 @@ impl TrackRecord {
         }
     }
 
-    /// Counts a result that was overruled. The next passes are confirmed, like the first ones.
+    /// Counts an overruled result. This resets the confirmed passes, so the next few are confirmed
+    /// again.
     pub(super) fn count_difference(&mut self) {
         self.differences += 1;
         self.confirmed_passes = 0;
     }
 
-    /// Whether the peer may confirm results in the place of this machine.
+    /// Whether the peer may confirm results in place of this machine.
     pub(super) fn is_reliable(&self) -> bool {
         self.confirmed_passes >= FIRST_CONFIRMED && self.differences == 0
     }
 
-    /// Whether the peer is known not to pass every test.
-    pub(super) fn can_fail(&self) -> bool {
+    /// Whether the peer is known to report real failures.
+    pub(super) fn has_confirmed_failure(&self) -> bool {
         self.confirmed_unexpected > 0
     }
 
@@ -92,8 +96,8 @@ impl TrackRecord {
         self.confirmed_passes > 0
     }
 
-    /// Whether the peer is known not to fail every test, and nothing speaks against it.
-    pub(super) fn can_pass(&self) -> bool {
+    /// Whether the peer has a confirmed pass and has never been overruled.
+    pub(super) fn has_clean_record(&self) -> bool {
         self.has_passed() && self.differences == 0
     }
 
@@ -101,17 +105,17 @@ impl TrackRecord {
         self.differences >= MAX_DIFFERENCES
     }
 
-    /// Whether the peer gets no new tests until some of its results are confirmed. A machine that fails everything is fast,
-    /// and would take the whole queue.
+    /// Whether the peer receives no new tests until some of its results are confirmed. A machine
+    /// that fails everything is fast, and would otherwise consume the whole queue.
     pub(super) fn is_in_doubt(&self) -> bool {
         let confirmed = self.confirmed_unexpected + self.confirmed_skips;
         self.open_others >= FIRST_CONFIRMED && (confirmed < FIRST_CONFIRMED || !self.has_passed())
     }
 
-    /// Whether all its unexpected results must be confirmed. True failures do not show that a machine can run tests, so it
-    /// must have passed one, too.
+    /// Whether all of its unexpected results must be confirmed. Genuine failures do not prove that
+    /// a machine can run tests, so it also needs a confirmed pass.
     fn is_on_probation(&self) -> bool {
-        self.confirmed_unexpected < FIRST_CONFIRMED || !self.can_pass()
+        self.confirmed_unexpected < FIRST_CONFIRMED || !self.has_clean_record()
     }
 }
 
@@ -119,7 +123,7 @@ impl TrackRecord {
 #[derive(Default)]
 pub(super) struct Trust {
     pub(super) policy: ConfirmFailures,
-    /// The number of unexpected results, of all peers, that were confirmed.
+    /// The number of confirmed unexpected results across all peers.
     pub(super) confirmed_unexpected: u32,
     /// Whether any test was quick enough to be confirmed without prolonging the run.
     pub(super) has_quick_tests: bool,
@@ -142,8 +146,8 @@ impl Trust {
         self.peers.entry(peer.to_owned()).or_default()
     }
 
-    /// Whether `auditor` may reproduce the verdicts of `peer`. Those of a discredited peer must not go to a newcomer, which may
-    /// fail everything too.
+    /// Whether `auditor` may audit the verdicts of `peer`. A discredited peer must not be audited
+    /// by an unproven one, which might also fail everything.
     pub(super) fn may_audit(&self, auditor: &str, peer: &str) -> bool {
         let is_discredited = self.get(peer).is_some_and(TrackRecord::is_discredited);
         let has_passed = self.get(auditor).is_some_and(TrackRecord::has_passed);
@@ -156,15 +160,16 @@ impl Trust {
         peers.map(|(peer, _)| peer.clone()).collect()
     }
 
-    /// Decides whether an expected result is confirmed. Call it once for each. One that `is_costly` is not taken as a sample.
+    /// Decides whether to confirm an expected result. Call this exactly once per result. A result
+    /// that `is_costly` is not sampled.
     pub(super) fn sample_expected(
         &mut self,
         peer: &str,
         result: &Attempt,
         is_costly: bool,
     ) -> Option<Confirmer> {
-        // Otherwise a peer that got only the longest tests would double the time of the run. If all tests are long, that is the
-        // only way to check it.
+        // Don't confirm costly tests, or a peer that received only the longest tests would double
+        // the run time. If all tests are long, though, they are the only way to check the peer.
         let is_spared = is_costly && self.has_quick_tests;
         let record = self.of(peer);
         let taken = record.confirmed_passes + record.open_expected;
@@ -176,9 +181,10 @@ impl Trust {
         (is_sample && !is_costly).then_some(Confirmer::AnyReliable)
     }
 
-    /// Decides whether an unexpected result is confirmed. Call it once for each.
+    /// Decides whether to confirm an unexpected result. Call this exactly once per result.
     ///
-    /// Peers that go bad together would confirm each other's failures, so this machine takes the samples unless it `is_behind`.
+    /// Peers that break together would confirm each other's failures, so this machine confirms the
+    /// samples unless it `is_behind`.
     pub(super) fn sample_unexpected(&mut self, peer: &str, is_behind: bool) -> Option<Confirmer> {
         let confirms_all =
             self.policy == ConfirmFailures::All || self.confirmed_unexpected < AUTO_CONFIRMED;

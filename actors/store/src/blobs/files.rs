@@ -1,14 +1,15 @@
-//! The files of a store: their names, and how they are written and found.
+//! The on-disk layout of a blob store: how its files are named, written and indexed.
 //!
-//! The file of a pack holds the bytes that were received, after a list of the blobs in them.
+//! A pack file contains a list of its blobs, followed by the compressed data exactly as it was
+//! received.
 //!
 //! ```text
 //! magic 8 | unpacked size u32 | blobs u32 | (digest 32 | size u32) ... | BLAKE3 digest of all before it 32 | zstd data
 //! ```
 //!
-//! The file's name is the digest of the data. So one hash of the compressed bytes shows whether they are what was
-//! written, and whether every blob matches its digest, since that was verified before writing. Numbers are big-endian,
-//! sizes are in bytes.
+//! The file is named after the digest of the compressed data. A single hash therefore shows that
+//! the data is intact, and also that every blob matches its digest, since that was verified before
+//! writing. Numbers are big-endian, and sizes are in bytes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -23,14 +24,15 @@ use flotilla_os::files::FileStamp;
 use flotilla_os::is_damage;
 use rayon::prelude::*;
 
-use super::ledger::Unit;
+use super::index::Unit;
 use crate::digest_of;
 use crate::disk::{DiskError, create_directory, remove_file};
 
 /// The directory of packs.
 pub(super) const PACKS: &str = "packs";
 
-/// A file without its final name. It is removed when dropped, unless it is kept.
+/// A temporary file that is being written. It is removed on drop, unless [`keep`](Self::keep) was
+/// called.
 #[derive(Debug)]
 pub(super) struct Incoming {
     file: File,
@@ -40,7 +42,7 @@ pub(super) struct Incoming {
 
 impl Incoming {
     pub fn create(path: PathBuf) -> Result<Self, DiskError> {
-        // Nobody may write to a blob, not even its owner by mistake.
+        // Blobs are read-only, so that not even their owner can modify one by accident.
         let opened = OpenOptions::new()
             .write(true)
             .create_new(true)
@@ -75,7 +77,7 @@ impl Incoming {
 
 impl Drop for Incoming {
     fn drop(&mut self) {
-        // If the file stays, the next start removes it.
+        // Best-effort: leftover files are removed at the next startup.
         if !self.kept
             && let Err(error) = remove_file(&self.path)
         {
@@ -95,8 +97,8 @@ pub(super) fn path(dir: &Path, unit: Unit) -> PathBuf {
     }
 }
 
-/// A pack file that was found at the start.
-pub(super) struct Indexed {
+/// A pack file found at startup.
+pub(super) struct FoundPack {
     pub path: PathBuf,
     pub name: Digest,
     pub size: u64,
@@ -105,9 +107,9 @@ pub(super) struct Indexed {
     pub list: Option<BlobList>,
 }
 
-/// Finds the packs in a directory and reads their lists. Damage to the data after a list is found when the pack is
-/// read.
-pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, DiskError> {
+/// Finds the packs in a directory and reads their blob lists. Corruption of the data itself is only
+/// detected when a pack is read.
+pub(super) fn packs(dir: &Path) -> Result<Vec<FoundPack>, DiskError> {
     let index = |(path, name): (PathBuf, Digest)| {
         let io = |error| DiskError::at("read", &path)(error);
         let mut file = File::open(&path).map_err(io)?;
@@ -116,7 +118,7 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, DiskError> {
             Err(error) if is_damage(&error) => None,
             list => list.map_err(io)?,
         };
-        Ok(Indexed {
+        Ok(FoundPack {
             size: meta.size(),
             used: FileStamp::from(&meta).modified,
             path,
@@ -143,8 +145,9 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, DiskError
     Ok(found)
 }
 
-/// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of last use.
-pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, DiskError> {
+/// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of
+/// last use.
+pub(super) fn list_blobs(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, DiskError> {
     let first = format!("{first:02x}");
     let dir = dir.join(&first);
     let entries = match fs::read_dir(&dir) {
@@ -159,7 +162,7 @@ pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, Di
             .to_str()
             .and_then(|rest| format!("{first}{rest}").parse().ok());
         let meta = match entry.metadata() {
-            // The process that has the store open has just evicted it.
+            // The process that owns the store has just evicted this blob.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             meta => meta.map_err(DiskError::at("read", &entry.path()))?,
         };
@@ -186,7 +189,7 @@ pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
 pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
     let path = path(dir, unit);
     let time = UNIX_EPOCH + Duration::from_nanos(used.try_into().unwrap_or(0));
-    // A failure only makes the choice of what to evict worse.
+    // Best-effort: a failure only makes eviction less accurate.
     if let Err(error) = File::open(&path).and_then(|file| file.set_modified(time)) {
         log::debug!("cannot record the use of {}: {error}", path.display());
     }
@@ -194,11 +197,12 @@ pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
 
 const MAGIC: Magic = *b"FLPACK\0\x01";
 /// The size of everything before the list, in bytes.
-const FRONT: usize = 8 + 4 + 4;
+const HEADER_SIZE: usize = 8 + 4 + 4;
 const ENTRY: usize = Digest::SIZE + 4;
-/// The maximum number of blobs in a pack. In the pack, each has a header that is larger than an entry of the list.
+/// The maximum number of blobs in a pack. In the pack, each has a header that is larger than an
+/// entry of the list.
 const MAX_BLOBS: usize = MAX_PACK_SIZE / ENTRY;
-/// The number of bytes of a file to read first: the lists of most packs fit.
+/// The size of the initial read, which is enough for the blob list of most packs.
 const FIRST_READ: u64 = 16 << 10;
 /// The maximum size of a pack file in bytes. zstd makes incompressible bytes only slightly larger.
 const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -214,7 +218,8 @@ pub struct Body {
 }
 
 impl Body {
-    /// Creates the body from the blobs that are complete in a pack. The pack must have been verified.
+    /// Creates the body from the blobs that are complete in a pack. The pack must have been
+    /// verified.
     fn new(unpacked: Unpacked) -> Self {
         let whole = unpacked
             .parts()
@@ -231,10 +236,11 @@ impl Body {
     }
 }
 
-/// Returns the name and the content of the file for a pack. All its blobs must be complete and verified.
+/// Returns the file name and content for a pack. All of its blobs must be complete and verified.
 pub(super) fn pack_file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
     let count = unpacked.parts().len();
-    let mut bytes = Vec::with_capacity(FRONT + count * ENTRY + Digest::SIZE + pack.data.len());
+    let mut bytes =
+        Vec::with_capacity(HEADER_SIZE + count * ENTRY + Digest::SIZE + pack.data.len());
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&pack.unpacked.to_be_bytes());
     // Both numbers fit: they are far below MAX_PACK_SIZE.
@@ -243,20 +249,20 @@ pub(super) fn pack_file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
         bytes.extend_from_slice(&part.digest.0);
         bytes.extend_from_slice(&(part.bytes.len() as u32).to_be_bytes());
     }
-    let seal = Digest::from_content(&bytes);
-    bytes.extend_from_slice(&seal.0);
+    let checksum = Digest::from_content(&bytes);
+    bytes.extend_from_slice(&checksum.0);
     bytes.extend_from_slice(&pack.data);
     (Digest::from_content(&pack.data), bytes)
 }
 
-/// Reads the list of a pack file; `None` if it is damaged or cut short.
+/// Reads the blob list of a pack file. Returns `None` if it is corrupt or truncated.
 fn read_list(file: &mut File) -> io::Result<Option<BlobList>> {
     let mut bytes = Vec::with_capacity(FIRST_READ as usize);
     (&*file).take(FIRST_READ).read_to_end(&mut bytes)?;
     let Some((_, count)) = front(&mut &bytes[..]) else {
         return Ok(None);
     };
-    let length = FRONT + count * ENTRY + Digest::SIZE;
+    let length = HEADER_SIZE + count * ENTRY + Digest::SIZE;
     if let Some(more) = length.checked_sub(bytes.len()) {
         file.take(more as u64).read_to_end(&mut bytes)?;
     }
@@ -276,7 +282,8 @@ pub(super) fn read_body(file: &mut File, name: &Digest) -> io::Result<Option<Bod
     if Digest::from_content(data) != *name {
         return Ok(None);
     }
-    // The written data could be unpacked, and the list was made from it.
+    // The data was unpacked successfully before it was written, and the list was derived from it,
+    // so any failure from here on means that the file is damaged.
     let Ok(unpacked) = (Pack {
         unpacked,
         data: data.to_vec(),
@@ -301,13 +308,13 @@ fn front(body: &mut &[u8]) -> Option<(u32, usize)> {
     (count <= MAX_BLOBS).then_some((unpacked, count))
 }
 
-/// Returns the list, and the data after it.
+/// Parses and verifies the blob list. Returns it, and the data that follows.
 fn entries(bytes: &[u8]) -> Option<(BlobList, &[u8])> {
     let mut body = bytes;
     let (_, count) = front(&mut body)?;
     let mut listed = take(&mut body, count * ENTRY)?;
-    let seal = array(&mut body)?;
-    if Digest::from_content(bytes.get(..FRONT + count * ENTRY)?).0 != seal {
+    let checksum = array(&mut body)?;
+    if Digest::from_content(bytes.get(..HEADER_SIZE + count * ENTRY)?).0 != checksum {
         return None;
     }
     let mut list = Vec::with_capacity(count);

@@ -1,4 +1,4 @@
-//! The inputs that a peer keeps: a store of blobs by content, limited in size.
+//! A peer's cache of inputs: a size-limited, content-addressed blob store.
 //!
 //! ```text
 //! DIR/packs/...    small blobs in packs as received; named by the digest of the compressed bytes
@@ -9,16 +9,18 @@
 //!
 //! The mtime of a blob or pack is the time of its last use.
 //!
-//! Small blobs are not unpacked into files: creating a file costs as much as all other work for a blob, and the
-//! workspace has to create one anyway. A pack is kept or evicted as a whole.
+//! Small blobs are not unpacked into separate files: creating a file costs as much as all other
+//! work for a blob, and the workspace has to create one anyway. A pack is kept or evicted as a
+//! whole.
 //!
-//! A file gets its name only after all blobs in it have been verified against their digests. Nothing is synced to disk,
-//! so a power failure may leave a named file empty or torn. Therefore packs and large blobs are verified whenever they
-//! are read, even if only their length is wrong. This also finds damage by a failing disk or a careless user.
-//! Damaged files are removed, and their blobs are requested again.
+//! A file is only renamed into place after all of its blobs have been verified against their
+//! digests. Nothing is synced to disk, so a power failure may leave such a file empty or torn.
+//! Packs and large blobs are therefore verified again whenever they are read, even if only their
+//! length is wrong. This also detects corruption by a failing disk or a careless user. Corrupt
+//! files are removed, and their blobs are requested again.
 
 mod files;
-mod ledger;
+mod index;
 #[cfg(test)]
 mod tests;
 
@@ -37,22 +39,22 @@ use rayon::prelude::*;
 
 pub use self::files::Body;
 use self::files::{
-    Incoming, Indexed, PACKS, index, is_intact, pack_file, pack_names, packs, path, read_body,
-    set_used,
+    FoundPack, Incoming, PACKS, is_intact, list_blobs, pack_file, pack_names, packs, path,
+    read_body, set_used,
 };
-pub use self::ledger::PinId;
-use self::ledger::{BlobLedger, BlobPlace, Pinned, Unit, day, plan_compaction};
+pub use self::index::PinId;
+use self::index::{BlobIndex, BlobLocation, Pinned, Unit, day, plan_compaction};
 use crate::Findings;
 use crate::disk::{DirectoryLock, DiskError, create_directory, remove_file};
 
-/// Why a blob cannot be stored or read. The store stays as it was, and never holds a blob that does not match its
-/// digest.
+/// An error storing or reading a blob. The store is left unchanged, and never holds a blob that
+/// does not match its digest.
 #[derive(Debug, thiserror::Error)]
 pub enum BlobError {
-    /// The system refuses an operation.
+    /// A file system operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// The store's limit is too low for everything that is in use at once.
+    /// The store's size limit is too low for everything that is currently in use.
     #[error(
         "cannot keep a blob of {size} bytes: the store is limited to {limit} bytes, of which {pinned} are in use"
     )]
@@ -69,8 +71,8 @@ pub enum BlobError {
     Locked(PathBuf),
     /// The bytes do not match the digest.
     #[error("blob {claimed} arrived with the content of blob {actual}")]
-    NotItsDigest {
-        /// The digest that the sender states.
+    DigestMismatch {
+        /// The digest claimed by the sender.
         claimed: Digest,
         /// The digest of the bytes.
         actual: Digest,
@@ -85,48 +87,52 @@ pub enum BlobError {
         /// The offset that was expected, in bytes.
         expected: u64,
     },
-    /// A piece states another size of the whole blob than the first piece did.
+    /// A piece specifies a different total size from the first piece.
     #[error("blob {digest} was announced with {expected} bytes, then with {total}")]
     Total {
         /// The blob's digest.
         digest: Digest,
-        /// The size that this piece states, in bytes.
+        /// The size specified by this piece, in bytes.
         total: u64,
-        /// The size that the first piece stated, in bytes.
+        /// The size specified by the first piece, in bytes.
         expected: u64,
     },
-    /// More blobs are incomplete than a sender can have that sends them one after the other.
+    /// The sender has more incomplete blobs than sequential sending could explain.
     #[error("more than {0} unfinished blobs")]
-    TooManyBegun(usize),
+    TooManyPartial(usize),
 }
 
 const INCOMING: &str = "incoming";
-/// The maximum number of incomplete blobs of one owner. Packs arrive one after the other, so one would be enough.
-const MAX_BEGUN: usize = 4;
-/// The number of packs to keep unpacked in memory, the most recently used ones: directories are close together in a few
+/// Maximum number of incomplete blobs per owner. Packs arrive sequentially, so one would be enough.
+const MAX_PARTIAL: usize = 4;
+/// How many recently used packs are cached in memory. A tree's directories are clustered in a few
 /// packs.
-const KEPT_OPEN: usize = 8;
-/// The maximum number of groups of packs, of up to 1 MiB each, that one call rewrites: jobs wait meanwhile.
+const MAX_CACHED_PACKS: usize = 8;
+/// Maximum number of groups of packs (up to 1 MiB each) rewritten per call. Jobs are blocked in the
+/// meantime.
 const MAX_REWRITTEN: usize = 16;
-/// The pause after a compaction that has left nothing to do. Planning one visits every blob.
+/// How long to wait after a compaction that left nothing to do. Planning a compaction visits every
+/// blob.
 const COMPACTION_PAUSE: Duration = Duration::from_secs(600);
 
-/// A sender: one connection, with a number that the owner of the store assigns.
+/// Identifies the connection that is sending a blob. The caller assigns the numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owner(pub u64);
 
-/// A store of blobs by content, on disk.
+/// An on-disk, content-addressed blob store.
 ///
-/// All calls are synchronous, and one thread at a time uses the store. [`missing`](Self::missing), [`pin`](Self::pin),
-/// [`unpin`](Self::unpin), [`locate`](Self::locate) and [`usage`](Self::usage) access only memory. All others block on
-/// the disk. [`put`](Self::put) takes about a millisecond for a pack of 1 MiB, on all cores. The time of
-/// [`read`](Self::read) and [`body`](Self::body) grows with the blob or pack. [`open`](Self::open) takes some
-/// microseconds for every file in the store, and [`flush`](Self::flush) for every file that was used.
+/// All calls are synchronous, and only one thread uses the store at a time.
+/// [`missing`](Self::missing), [`pin`](Self::pin), [`unpin`](Self::unpin), [`locate`](Self::locate)
+/// and [`usage`](Self::usage) only access memory; all other methods block on disk I/O.
+/// [`put`](Self::put) takes about a millisecond for a 1 MiB pack, using all cores.
+/// [`read`](Self::read) and [`body`](Self::body) take time proportional to the blob or pack.
+/// [`open`](Self::open) takes a few microseconds per file in the store, and [`flush`](Self::flush)
+/// per file that was used.
 #[derive(Debug)]
 pub struct BlobStore {
     dir: PathBuf,
-    ledger: BlobLedger,
-    begun: BTreeMap<(Owner, Digest), PartialBlob>,
+    index: BlobIndex,
+    partial: BTreeMap<(Owner, Digest), PartialBlob>,
     /// Unpacked packs, the most recently used one last.
     open_packs: VecDeque<(PackName, Arc<Body>)>,
     next_incoming: u64,
@@ -135,7 +141,7 @@ pub struct BlobStore {
     _lock: DirectoryLock,
 }
 
-/// A blob that has arrived in part.
+/// A partially received blob.
 #[derive(Debug)]
 struct PartialBlob {
     incoming: Incoming,
@@ -171,7 +177,7 @@ impl PartialBlob {
         self.hasher.update(bytes);
         self.offset += bytes.len() as u64;
         if part.is_last() && self.hasher.digest() != digest {
-            return Err(BlobError::NotItsDigest {
+            return Err(BlobError::DigestMismatch {
                 claimed: digest,
                 actual: self.hasher.digest(),
             });
@@ -187,10 +193,10 @@ pub struct PackName(Digest);
 /// The location of a blob. It does not change while the blob is pinned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Located {
-    /// In a file of its own.
+    /// In a separate file.
     File {
-        /// The file. It must only be read, never written or linked to. The reader verifies it, and calls
-        /// [`damaged`](BlobStore::damaged) if it does not match its digest.
+        /// The file, which must only be read, never written or linked to. The reader must verify
+        /// it, and call [`damaged`](BlobStore::damaged) if it does not match its digest.
         path: PathBuf,
         /// The blob's size in bytes.
         size: u64,
@@ -226,19 +232,19 @@ pub struct Piece {
 pub struct Usage {
     /// The number of blobs.
     pub blobs: usize,
-    /// Bytes on disk in whole blocks, including those promised to blobs that are arriving.
+    /// Disk usage in bytes, rounded up to whole blocks. Includes space reserved for incoming blobs.
     pub used: u64,
     /// The maximum number of bytes on disk.
     pub limit: u64,
 }
 
 impl BlobStore {
-    /// Opens the store in this directory, which is created if it does not exist. `limit` is the maximum number of bytes
-    /// on disk, counted in whole blocks. Files that an earlier process left incomplete are removed, and what exceeds
-    /// the limit is evicted.
+    /// Opens the store in this directory, creating it if necessary. `limit` is the maximum disk
+    /// usage in bytes, counted in whole blocks. Incomplete files from a previous process are
+    /// removed, and blobs are evicted to fit the limit.
     ///
     /// # Errors
-    /// [`BlobError::Locked`] if another process has the store open, or an error of the system.
+    /// [`BlobError::Locked`] if another process has the store open, or an I/O error.
     pub fn open(dir: impl Into<PathBuf>, limit: u64) -> Result<Self, BlobError> {
         let dir = dir.into();
         let Some(lock) = DirectoryLock::acquire(&dir)? else {
@@ -251,16 +257,16 @@ impl BlobStore {
             return Err(DiskError::at("remove", &incoming)(error).into());
         }
         create_directory(&incoming)?;
-        let mut ledger = BlobLedger::new(limit);
+        let mut index = BlobIndex::new(limit);
         let found: Vec<_> = (0..=u8::MAX)
             .into_par_iter()
-            .map(|first| index(&dir, first))
+            .map(|first| list_blobs(&dir, first))
             .collect::<Result<_, _>>()?;
         for (digest, size, used) in found.into_iter().flatten() {
-            ledger.insert(Unit::Blob(digest), size, [(digest, size)], used);
+            index.insert(Unit::Blob(digest), size, [(digest, size)], used);
         }
         create_directory(&dir.join(PACKS))?;
-        for Indexed {
+        for FoundPack {
             path,
             name,
             size,
@@ -269,39 +275,41 @@ impl BlobStore {
         } in packs(&dir.join(PACKS))?
         {
             let unit = Unit::Pack(name);
-            let of_use = list.is_some_and(|list| ledger.insert(unit, size, list, used));
-            if !of_use {
+            let is_useful = list.is_some_and(|list| index.insert(unit, size, list, used));
+            if !is_useful {
                 log::warn!("removing {}, which is damaged or unusable", path.display());
                 remove_file(&path)?;
             }
         }
         let mut store = Self {
             dir,
-            ledger,
-            begun: BTreeMap::new(),
+            index,
+            partial: BTreeMap::new(),
             open_packs: VecDeque::new(),
             next_incoming: 0,
             compacted: None,
             _lock: lock,
         };
-        let evicted = store.ledger.shed();
+        let evicted = store.index.trim_to_limit();
         store.evict(&evicted)?;
         Ok(store)
     }
 
-    /// Returns those of the digests that are not in the store, in the given order. The others count as used now.
+    /// Returns the digests that are not in the store, in the given order. The others are marked as
+    /// recently used.
     pub fn missing(&mut self, digests: impl IntoIterator<Item = Digest>) -> Vec<Digest> {
         let now = unix_nanos();
         digests
             .into_iter()
-            .filter(|digest| !self.ledger.touch(digest, now))
+            .filter(|digest| !self.index.touch(digest, now))
             .collect()
     }
 
-    /// Stores every part of a pack; `unpacked` is the pack's content. Blobs already in the store are skipped.
+    /// Stores every part of a pack; `unpacked` is the pack's content. Blobs already in the store
+    /// are skipped.
     ///
-    /// The caller must check first that each part was requested, and has the size that its tree states: the store makes
-    /// room for the total size that a part states.
+    /// The caller must first check that each part was requested and has the size listed in its
+    /// tree, because the store evicts blobs to make room for whatever total size a part claims.
     ///
     /// # Errors
     /// The first [`BlobError`] of any part. The parts before it stay in the store.
@@ -309,8 +317,8 @@ impl BlobStore {
         let mut whole = Vec::new();
         let mut pieces = Vec::new();
         for part in unpacked.parts() {
-            if self.ledger.home(&part.digest).is_some() {
-                // Another owner was faster, so what this one has begun of the blob is of no use.
+            if self.index.location(&part.digest).is_some() {
+                // Another owner delivered the blob first, so discard this owner's partial copy.
                 self.abandon_blob(owner, part.digest);
             } else if part.is_whole() {
                 whole.push(part);
@@ -318,8 +326,9 @@ impl BlobStore {
                 pieces.push(part);
             }
         }
-        // Whole blobs need no check, since unpacking has computed their digests. A pack is kept as it came only if all of it is
-        // of use. Otherwise its pieces and the blobs that are here already would take room twice.
+        // Whole blobs need no verification, since unpacking computed their digests. A pack is only
+        // stored as is if all of it is needed; otherwise its pieces and duplicate blobs would take
+        // up space twice.
         if whole.len() == unpacked.parts().len() {
             return self.keep_pack(pack, unpacked);
         }
@@ -335,9 +344,9 @@ impl BlobStore {
     /// Stores a blob whose content the caller has verified, unless it is in the store.
     ///
     /// # Errors
-    /// There is no room, or the system refuses.
+    /// Fails if there is not enough space, or on an I/O error.
     pub fn put_verified(&mut self, digest: Digest, bytes: &[u8]) -> Result<(), BlobError> {
-        if self.ledger.home(&digest).is_some() {
+        if self.index.location(&digest).is_some() {
             return Ok(());
         }
         self.keep_blob(PackPart {
@@ -354,7 +363,7 @@ impl BlobStore {
         let unit = Unit::Pack(name);
         self.keep(unit, &bytes)?;
         let blobs = unpacked.parts().map(|part| (part.digest, part.total));
-        self.ledger
+        self.index
             .insert(unit, bytes.len() as u64, blobs, unix_nanos());
         Ok(())
     }
@@ -363,7 +372,7 @@ impl BlobStore {
     fn keep_blob(&mut self, part: PackPart<'_>) -> Result<(), BlobError> {
         let unit = Unit::Blob(part.digest);
         self.keep(unit, part.bytes)?;
-        self.ledger
+        self.index
             .insert(unit, part.total, [(part.digest, part.total)], unix_nanos());
         Ok(())
     }
@@ -371,29 +380,30 @@ impl BlobStore {
     /// Writes the file of a unit.
     fn keep(&mut self, unit: Unit, bytes: &[u8]) -> Result<(), BlobError> {
         let size = bytes.len() as u64;
-        self.promise(size)?;
+        self.reserve(size)?;
         let written = Incoming::create(self.incoming_path()).and_then(|mut incoming| {
             incoming.write(bytes)?;
             incoming.keep(&path(&self.dir, unit))
         });
-        self.ledger.release(size);
+        self.index.release(size);
         Ok(written?)
     }
 
     /// Discards the incomplete blobs of this owner, for example when its connection ends.
     pub fn abandon(&mut self, owner: Owner) {
-        self.begun.retain(|(sender, _), begun| {
+        self.partial.retain(|(sender, _), partial| {
             if *sender == owner {
-                self.ledger.release(begun.total);
+                self.index.release(partial.total);
             }
             *sender != owner
         });
     }
 
-    /// Returns the content of a blob, verified; `None` if the blob is not in the store or turns out to be damaged.
+    /// Returns the content of a blob, verified; `None` if the blob is not in the store or turns out
+    /// to be damaged.
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn read(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, BlobError> {
         let (path, size) = match self.locate(digest) {
             None => return Ok(None),
@@ -421,11 +431,11 @@ impl BlobStore {
         Ok(Some(bytes))
     }
 
-    /// Returns the blobs of a pack, all verified; `None` if the pack is missing or damaged. All its blobs are
-    /// [missing](Self::missing) from then on.
+    /// Returns the verified blobs of a pack. Returns `None` if the pack is missing or damaged, in
+    /// which case all of its blobs become [missing](Self::missing).
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn body(&mut self, pack: PackName) -> Result<Option<Arc<Body>>, BlobError> {
         if let Some(at) = self.open_packs.iter().position(|(name, _)| *name == pack)
             && let Some((_, body)) = self.open_packs.remove(at)
@@ -444,18 +454,19 @@ impl BlobStore {
             self.discard(Unit::Pack(pack.0));
             return Ok(None);
         };
-        if self.open_packs.len() >= KEPT_OPEN {
+        if self.open_packs.len() >= MAX_CACHED_PACKS {
             self.open_packs.pop_front();
         }
         self.open_packs.push_back((pack, Arc::clone(&body)));
         Ok(Some(body))
     }
 
-    /// Returns a piece of a large blob, of at most `most` bytes, without verifying it: the receiver verifies the whole
-    /// blob. Returns `None` if the blob has no file of its own in the store, or ends before `offset`.
+    /// Returns up to `most` bytes of a large blob without verifying them, since the receiver
+    /// verifies the whole blob. Returns `None` if the blob is not stored as a separate file, or
+    /// ends before `offset`.
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn piece(
         &mut self,
         digest: &Digest,
@@ -481,15 +492,16 @@ impl BlobStore {
 
     /// Discards what this owner has sent of one incomplete blob.
     pub fn abandon_blob(&mut self, owner: Owner, digest: Digest) {
-        if let Some(begun) = self.begun.remove(&(owner, digest)) {
-            self.ledger.release(begun.total);
+        if let Some(partial) = self.partial.remove(&(owner, digest)) {
+            self.index.release(partial.total);
         }
     }
 
-    /// Returns the location of a blob, if it is in the store. The blob counts as used now. Accesses no file.
+    /// Returns the location of a blob if it is in the store, and marks it as recently used. Does no
+    /// I/O.
     pub fn locate(&mut self, digest: &Digest) -> Option<Located> {
-        let BlobPlace { unit, size, .. } = self.ledger.home(digest)?;
-        self.ledger.touch(digest, unix_nanos());
+        let BlobLocation { unit, size, .. } = self.index.location(digest)?;
+        self.index.touch(digest, unix_nanos());
         Some(match unit {
             Unit::Pack(name) => Located::Packed {
                 pack: PackName(name),
@@ -502,17 +514,18 @@ impl BlobStore {
         })
     }
 
-    /// Reads the file of a blob, and returns whether it is intact. If not, the blob is [missing](Self::missing) from
-    /// then on.
+    /// Reads a blob's file, and returns whether it is intact. If not, the blob becomes
+    /// [missing](Self::missing).
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn check(&mut self, digest: &Digest) -> Result<bool, BlobError> {
-        let Some(BlobPlace { unit, size, .. }) = self.ledger.home(digest) else {
+        let Some(BlobLocation { unit, size, .. }) = self.index.location(digest) else {
             return Ok(false);
         };
         let path = path(&self.dir, unit);
-        // The size of a large blob is that of its file at the start, which may have been repaired since.
+        // A large blob's recorded size is that of its file at startup. The file may have been
+        // repaired since, so check that the recorded size still matches.
         let has_size =
             || unit != Unit::Blob(*digest) || path.metadata().is_ok_and(|meta| meta.len() == size);
         match is_intact(&self.dir, unit) {
@@ -525,10 +538,10 @@ impl BlobStore {
         Ok(false)
     }
 
-    /// Records that a [located](Self::locate) blob is gone or does not match its digest. It is [missing](Self::missing)
-    /// from then on, with everything else in the same file.
+    /// Records that a [located](Self::locate) blob is gone or does not match its digest. It becomes
+    /// [missing](Self::missing), along with everything else in the same file.
     pub fn damaged(&mut self, digest: &Digest) {
-        if let Some(BlobPlace { unit, .. }) = self.ledger.home(digest) {
+        if let Some(BlobLocation { unit, .. }) = self.index.location(digest) {
             self.discard(unit);
         }
     }
@@ -540,21 +553,21 @@ impl BlobStore {
             "{} is damaged or missing; its blobs will be requested again",
             path.display()
         );
-        self.ledger.remove(unit);
+        self.index.remove(unit);
         if let Err(error) = self.evict(&[unit]) {
             log::warn!("{error}");
         }
     }
 
-    /// Keeps these blobs from being evicted until [`unpin`](Self::unpin), including those that are not in the store
-    /// yet.
+    /// Keeps these blobs from being evicted until [`unpin`](Self::unpin), including those that are
+    /// not in the store yet.
     pub fn pin(&mut self, digests: impl IntoIterator<Item = Digest>) -> PinId {
-        self.ledger.pin(digests)
+        self.index.pin(digests)
     }
 
     /// Removes a pin.
     pub fn unpin(&mut self, pin: PinId) {
-        self.ledger.unpin(pin);
+        self.index.unpin(pin);
     }
 
     /// Returns the directory of the store.
@@ -565,43 +578,45 @@ impl BlobStore {
     /// Returns the size of the store.
     pub fn usage(&self) -> Usage {
         Usage {
-            blobs: self.ledger.len(),
-            used: self.ledger.used(),
-            limit: self.ledger.limit(),
+            blobs: self.index.len(),
+            used: self.index.used(),
+            limit: self.index.limit(),
         }
     }
 
-    /// Saves the times of last use for the next start. Once a minute is enough; dropping the store does it as well.
+    /// Persists the last-use times for the next startup. Once a minute is enough, and dropping the
+    /// store also flushes.
     pub fn flush(&mut self) {
-        for (unit, used) in self.ledger.take_touched() {
+        for (unit, used) in self.index.take_touched() {
             set_used(&self.dir, unit, used);
         }
     }
 
-    /// Appends a piece to its blob, which gets its name with the last piece. After an error, nothing of the blob is kept.
+    /// Appends a piece to its blob, and renames the blob into place after the last piece. On error,
+    /// the whole blob is discarded.
     fn put_piece(&mut self, owner: Owner, part: PackPart<'_>) -> Result<(), BlobError> {
         let key = (owner, part.digest);
-        let mut blob = match self.begun.remove(&key) {
+        let mut blob = match self.partial.remove(&key) {
             Some(blob) => blob,
             None => self.begin_blob(owner, part)?,
         };
         let appended = blob.append(part);
         if appended.is_ok() && !part.is_last() {
-            self.begun.insert(key, blob);
+            self.partial.insert(key, blob);
             return Ok(());
         }
-        // The blob is complete or has failed, so the room that was promised to it is settled now. If it has failed,
+        // The blob is either complete or has failed, so release its reservation. If it has failed,
         // dropping it removes its file.
-        self.ledger.release(blob.total);
+        self.index.release(blob.total);
         appended?;
         let unit = Unit::Blob(part.digest);
         blob.incoming.keep(&path(&self.dir, unit))?;
-        self.ledger
+        self.index
             .insert(unit, part.total, [(part.digest, part.total)], unix_nanos());
         Ok(())
     }
 
-    /// Makes room and a file for the blob whose first piece this is.
+    /// Reserves space and creates a file for a blob, given its first piece.
     fn begin_blob(&mut self, owner: Owner, part: PackPart<'_>) -> Result<PartialBlob, BlobError> {
         let PackPart {
             digest,
@@ -617,17 +632,17 @@ impl BlobStore {
             });
         }
         if self
-            .begun
+            .partial
             .keys()
             .filter(|(sender, _)| *sender == owner)
             .count()
-            >= MAX_BEGUN
+            >= MAX_PARTIAL
         {
-            return Err(BlobError::TooManyBegun(MAX_BEGUN));
+            return Err(BlobError::TooManyPartial(MAX_PARTIAL));
         }
-        self.promise(total)?;
+        self.reserve(total)?;
         let incoming =
-            Incoming::create(self.incoming_path()).inspect_err(|_| self.ledger.release(total))?;
+            Incoming::create(self.incoming_path()).inspect_err(|_| self.index.release(total))?;
         Ok(PartialBlob {
             incoming,
             total,
@@ -636,12 +651,12 @@ impl BlobStore {
         })
     }
 
-    /// Makes room for a file and promises it.
-    fn promise(&mut self, size: u64) -> Result<(), BlobError> {
-        let limit = self.ledger.limit();
+    /// Reserves space for a file, evicting others if necessary.
+    fn reserve(&mut self, size: u64) -> Result<(), BlobError> {
+        let limit = self.index.limit();
         let evicted = self
-            .ledger
-            .promise(size)
+            .index
+            .reserve(size)
             .map_err(|Pinned(pinned)| BlobError::NoRoom {
                 size,
                 limit,
@@ -649,12 +664,12 @@ impl BlobStore {
             })?;
         let result = self.evict(&evicted);
         if result.is_err() {
-            self.ledger.release(size);
+            self.index.release(size);
         }
         result
     }
 
-    /// Removes the files of units that the ledger no longer has.
+    /// Deletes the files of units that have been removed from the index.
     fn evict(&mut self, units: &[Unit]) -> Result<(), BlobError> {
         for unit in units {
             self.open_packs
@@ -677,45 +692,47 @@ impl Drop for BlobStore {
     }
 }
 
-// Eviction by age and on demand, and compaction. Pinned blobs stay where they are.
+// Eviction (by age and on demand) and compaction. Pinned blobs are never moved.
 impl BlobStore {
     /// Evicts the files that have not been used for this long.
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn expire(&mut self, age: Duration) -> Result<(), BlobError> {
         let oldest = unix_nanos().saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
         self.evict_while(|used, _| used < oldest)
     }
 
-    /// Evicts the least recently used files until they add up to this many bytes, or none is left.
+    /// Evicts the least recently used files until this many bytes are freed or nothing is left to
+    /// evict.
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn free(&mut self, bytes: u64) -> Result<(), BlobError> {
-        let most = self.ledger.used().saturating_sub(bytes);
+        let most = self.index.used().saturating_sub(bytes);
         self.evict_while(|_, size| size > most)
     }
 
-    /// Evicts while `goes` holds for the last use of the oldest file and the size of the store.
-    fn evict_while(&mut self, goes: impl Fn(i64, u64) -> bool) -> Result<(), BlobError> {
+    /// Evicts the oldest file while `should_evict` returns true for its last-use time and the
+    /// store's size.
+    fn evict_while(&mut self, should_evict: impl Fn(i64, u64) -> bool) -> Result<(), BlobError> {
         loop {
             let next = self
-                .ledger
+                .index
                 .unpinned()
                 .next()
-                .filter(|(used, _)| goes(*used, self.ledger.used()));
+                .filter(|(used, _)| should_evict(*used, self.index.used()));
             let Some((_, unit)) = next else { return Ok(()) };
-            self.ledger.remove(unit);
+            self.index.remove(unit);
             self.evict(&[unit])?;
         }
     }
 
-    /// Separates blobs that are in use from those that are not, and merges small packs. Each call does a limited amount
-    /// of work, and none within ten minutes after all was done.
+    /// Separates recently used blobs from unused ones, and merges small packs. Each call does a
+    /// bounded amount of work. Once nothing is left to do, calls are no-ops for ten minutes.
     ///
     /// # Errors
-    /// An error of the system. At worst, some blobs are [missing](Self::missing) afterwards.
+    /// Fails on an I/O error. At worst, some blobs are [missing](Self::missing) afterwards.
     pub fn compact(&mut self) -> Result<(), BlobError> {
         if self
             .compacted
@@ -723,15 +740,15 @@ impl BlobStore {
         {
             return Ok(());
         }
-        let groups: Vec<_> = plan_compaction(&self.ledger).take(MAX_REWRITTEN).collect();
+        let groups: Vec<_> = plan_compaction(&self.index).take(MAX_REWRITTEN).collect();
         self.compacted = (groups.len() < MAX_REWRITTEN).then(Instant::now);
         groups.iter().try_for_each(|group| self.rewrite(group))?;
-        // The parts of a pack may take more blocks than the whole.
-        let evicted = self.ledger.shed();
+        // Splitting a pack may increase the number of blocks used, so enforce the limit again.
+        let evicted = self.index.trim_to_limit();
         self.evict(&evicted)
     }
 
-    /// Replaces these packs by one for each day on which their blobs were last used.
+    /// Replaces these packs with one pack for each day on which their blobs were last used.
     fn rewrite(&mut self, names: &[Digest]) -> Result<(), BlobError> {
         let mut bodies = Vec::new();
         for name in names {
@@ -742,7 +759,7 @@ impl BlobStore {
         }
         let mut days: BTreeMap<i64, (i64, Vec<PackPart<'_>>)> = BTreeMap::new();
         for (unit, body) in &bodies {
-            for (digest, blob) in self.ledger.blobs(*unit) {
+            for (digest, blob) in self.index.blobs(*unit) {
                 let (used, parts) = days.entry(day(blob.used)).or_default();
                 *used = blob.used.max(*used);
                 parts.extend(body.get(&digest).map(|bytes| PackPart {
@@ -753,7 +770,7 @@ impl BlobStore {
                 }));
             }
         }
-        // Everything is written before anything is removed, so that a full disk costs no blob.
+        // Write everything before removing anything, so that no blob is lost if the disk is full.
         let mut written = Vec::new();
         for (used, parts) in days.into_values() {
             let (name, bytes) = repack(&parts)
@@ -764,13 +781,13 @@ impl BlobStore {
             written.push((incoming, Unit::Pack(name), bytes.len() as u64, parts, used));
         }
         for (unit, _) in &bodies {
-            self.ledger.remove(*unit);
+            self.index.remove(*unit);
             self.evict(&[*unit])?;
         }
         for (incoming, unit, size, parts, used) in written {
             incoming.keep(&path(&self.dir, unit))?;
             set_used(&self.dir, unit, used);
-            self.ledger.insert(
+            self.index.insert(
                 unit,
                 size,
                 parts.iter().map(|part| (part.digest, part.total)),
@@ -791,16 +808,16 @@ fn repack(parts: &[PackPart<'_>]) -> Result<(Digest, Vec<u8>), PackError> {
 
 /// Reads all files of the store in this directory, on all cores, and removes the damaged ones.
 ///
-/// Another process may have the store open: files never change once they have a name, and blobs whose file is gone are
-/// requested again.
+/// This is safe while another process has the store open: files are immutable once renamed into
+/// place, and blobs whose file is gone are requested again.
 ///
 /// # Errors
-/// An error of the system. A missing store is an empty one.
+/// Fails on an I/O error. A missing store is treated as empty.
 pub fn verify_store(dir: &Path) -> Result<Findings, BlobError> {
     let mut units = Vec::new();
     for first in 0..=u8::MAX {
         units.extend(
-            index(dir, first)?
+            list_blobs(dir, first)?
                 .into_iter()
                 .map(|(digest, ..)| Unit::Blob(digest)),
         );
@@ -817,7 +834,7 @@ pub fn verify_store(dir: &Path) -> Result<Findings, BlobError> {
         let path = path(dir, *unit);
         match is_intact(dir, *unit) {
             Ok(true) => Ok(None),
-            // The process that has the store open has just evicted the file.
+            // The process that owns the store has just evicted the file.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) if !is_damage(&error) => Err(DiskError::at("read", &path)(error)),
             _ => remove_file(&path).map(|()| Some(path)),

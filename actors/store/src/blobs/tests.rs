@@ -129,7 +129,7 @@ fn a_blob_in_pieces_that_is_not_its_digest_is_refused_and_leaves_nothing() {
     });
     take(&mut store, ME, &[front]).unwrap();
     let error = take(&mut store, ME, &[back]).unwrap_err();
-    assert!(matches!(error, BlobError::NotItsDigest { claimed, .. } if claimed == lie));
+    assert!(matches!(error, BlobError::DigestMismatch { claimed, .. } if claimed == lie));
     assert_eq!(store.missing([lie]), [lie]);
     assert!(!file(dir.path(), &lie).exists());
     assert_eq!(incoming(dir.path()), 0);
@@ -205,7 +205,7 @@ fn what_a_lost_connection_began_is_given_up() {
     for (number, blob) in blobs.iter().enumerate() {
         let result = take(&mut store, ME, &halves(blob)[..1]);
         assert_eq!(
-            matches!(result, Err(BlobError::TooManyBegun(_))),
+            matches!(result, Err(BlobError::TooManyPartial(_))),
             number == 4
         );
     }

@@ -1,5 +1,5 @@
-//! Reads ELF files, and finds the libraries that they load as the dynamic loader does (ld.so(8)), but without its cache
-//! and without variants by processor.
+//! Reads ELF files, and resolves their libraries like the dynamic loader does (ld.so(8)), except
+//! that its cache and CPU-specific variants are ignored.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -16,8 +16,8 @@ use object::elf::{
 use object::read::elf::{FileHeader, ProgramHeader};
 use object::read::{ReadCache, ReadRef};
 
-/// Directories of the system's libraries. Other machines can be expected to have these libraries, or to report a
-/// missing one.
+/// The system library directories. Other machines are expected to have these libraries, or to
+/// report a missing one.
 const SYSTEM: [&str; 8] = [
     "/lib",
     "/lib32",
@@ -28,12 +28,12 @@ const SYSTEM: [&str; 8] = [
     "/usr/lib64",
     "/usr/libx32",
 ];
-/// The loader's list of directories.
-const LIST: &str = "/etc/ld.so.conf";
-/// The maximum depth of lists that include lists.
-const DEPTH: u32 = 4;
+/// The loader's configuration file.
+const LOADER_CONFIG: &str = "/etc/ld.so.conf";
+/// The maximum depth of nested `include` directives.
+const MAX_INCLUDE_DEPTH: u32 = 4;
 
-/// The directories to search in addition to those that programs name themselves.
+/// The directories to search in addition to those specified by the programs themselves.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Search {
     /// The directories of LD_LIBRARY_PATH.
@@ -47,16 +47,17 @@ pub(super) struct Search {
 pub(super) struct Library {
     pub path: PathBuf,
     pub object: Object,
-    /// True if the program that loads it names its directory relative to the program's location (`$ORIGIN`).
+    /// Whether it was found through a path relative to the loading program (`$ORIGIN`).
     pub beside: bool,
 }
 
 impl Search {
-    /// Creates the search of this machine, with the directories of LD_LIBRARY_PATH before the system's.
+    /// Creates this machine's search path, with the directories of LD_LIBRARY_PATH before the
+    /// system's.
     pub(super) fn new(environment: Vec<PathBuf>) -> Self {
         let mut system = Vec::new();
-        listed(Path::new(LIST), DEPTH, &mut system);
-        // Multiarch directories, for systems without such a list.
+        listed(Path::new(LOADER_CONFIG), MAX_INCLUDE_DEPTH, &mut system);
+        // Multiarch directories, for systems without a loader configuration.
         let triplet = format!("{}-linux-gnu", std::env::consts::ARCH);
         for dir in ["/lib", "/usr/lib"] {
             system.push(Path::new(dir).join(&triplet));
@@ -70,8 +71,9 @@ impl Search {
         }
     }
 
-    /// Finds the library with this name that the program or library `of` at `path` loads; `None` if no library of its
-    /// kind exists. `inherited` are the directories passed on by the files that load `of`.
+    /// Resolves the library `name` for the object `of`, which is located at `path`. Returns `None`
+    /// if there is no compatible library. `inherited` lists the directories inherited from the
+    /// objects that load `of`.
     pub(super) fn find(
         &self,
         name: &str,
@@ -79,7 +81,7 @@ impl Search {
         of: &Object,
         inherited: &[PathBuf],
     ) -> Option<Library> {
-        let named = |word: &String| (expand(word, path), word.contains("ORIGIN"));
+        let named = |dir: &String| (expand(dir, path), dir.contains("ORIGIN"));
         let given = |dir: &PathBuf| (dir.clone(), false);
         let mut places = (of.rpath.iter().map(named))
             .chain(inherited.iter().chain(&self.environment).map(given))
@@ -104,9 +106,9 @@ impl Search {
     }
 }
 
-/// Returns the directories that a program or library passes on to what it loads.
+/// Returns the search directories that an object's dependencies inherit from it.
 pub(super) fn passed_on_dirs(path: &Path, object: &Object) -> Vec<PathBuf> {
-    object.rpath.iter().map(|word| expand(word, path)).collect()
+    object.rpath.iter().map(|dir| expand(dir, path)).collect()
 }
 
 /// Whether a library is in one of the system's directories.
@@ -125,16 +127,17 @@ fn read_library(path: &Path, kind: Kind) -> Option<Object> {
     object.filter(|object| object.kind == kind)
 }
 
-/// Replaces `$ORIGIN` in a directory that the file at `path` names.
-fn expand(word: &str, path: &Path) -> PathBuf {
+/// Expands `$ORIGIN` in a search directory specified by the file at `path`.
+fn expand(dir: &str, path: &Path) -> PathBuf {
     let origin = path.parent().unwrap_or(Path::new("/")).to_string_lossy();
     PathBuf::from(
-        word.replace("${ORIGIN}", &origin)
+        dir.replace("${ORIGIN}", &origin)
             .replace("$ORIGIN", &origin),
     )
 }
 
-/// Appends the directories of a list, and of the lists that it includes (`include /etc/ld.so.conf.d/*.conf`).
+/// Appends the directories in a loader configuration file and in the files that it includes
+/// (`include /etc/ld.so.conf.d/*.conf`).
 fn listed(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
     let text = fs::read_to_string(list).unwrap_or_default();
     for line in text.lines() {
@@ -154,7 +157,8 @@ fn listed(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns the files that match a pattern, sorted. A pattern may have one star, in its last component.
+/// Returns the files that match a pattern, sorted. The pattern may contain one `*`, in its last
+/// component.
 fn included(pattern: &Path) -> Vec<PathBuf> {
     let pattern = Path::new("/etc").join(pattern);
     let name = pattern
@@ -182,7 +186,7 @@ fn included(pattern: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// The processor and word size that a file is for. The loader skips libraries of another kind.
+/// The architecture and word size of an ELF file. The loader skips libraries of a different kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Kind {
     class: u8,
@@ -190,20 +194,20 @@ pub(super) struct Kind {
 }
 
 impl Kind {
-    /// Returns the architecture as Rust names it, if it is a known one.
+    /// Returns Rust's name for the architecture, if it is known.
     pub(super) fn arch(self) -> Option<&'static str> {
-        let is_wide = self.class == 2;
+        let is_64_bit = self.class == 2;
         Some(match self.machine {
             3 => "x86",
-            8 if is_wide => "mips64",
+            8 if is_64_bit => "mips64",
             8 => "mips",
             21 => "powerpc64",
-            22 if is_wide => "s390x",
+            22 if is_64_bit => "s390x",
             40 => "arm",
             62 => "x86_64",
             183 => "aarch64",
-            243 if is_wide => "riscv64",
-            258 if is_wide => "loongarch64",
+            243 if is_64_bit => "riscv64",
+            258 if is_64_bit => "loongarch64",
             _ => return None,
         })
     }
@@ -215,8 +219,8 @@ pub(super) struct Object {
     pub kind: Kind,
     /// The names of the libraries that it loads (`DT_NEEDED`).
     pub needed: Vec<String>,
-    /// Directories to search for these libraries before all others (`DT_RPATH`); they also apply to what those
-    /// libraries load. Empty if there is a `runpath`.
+    /// Directories to search for these libraries before all others (`DT_RPATH`); they also apply to
+    /// what those libraries load. Empty if there is a `runpath`.
     pub rpath: Vec<String>,
     /// Directories to search for these libraries after those of LD_LIBRARY_PATH (`DT_RUNPATH`).
     pub runpath: Vec<String>,
@@ -224,11 +228,11 @@ pub(super) struct Object {
     pub versions: Vec<Version>,
     /// The symbol versions that it defines.
     pub defined: BTreeSet<String>,
-    /// The x86-64 level that it declares to need, from 1 to 4; 0 if it declares none.
+    /// The required x86-64 level from 1 to 4, or 0 if none is declared.
     pub level: u8,
 }
 
-/// Why a file cannot be read as the program it claims to be. The message reads well after "cannot ".
+/// An error reading an ELF file. The message is a phrase that follows "cannot ".
 #[derive(Debug, thiserror::Error)]
 #[error("read {}: {source}", path.display())]
 pub struct ElfError {
@@ -236,7 +240,8 @@ pub struct ElfError {
     source: Box<dyn Error + Send + Sync>,
 }
 
-/// Reads a file; `None` if it is not an ELF file. Engines with symbols are large, so only the needed parts are read.
+/// Reads a file; `None` if it is not an ELF file. Engines with symbols are large, so only the
+/// needed parts are read.
 ///
 /// # Errors
 /// [`ElfError`] if the file cannot be read or is damaged.
@@ -317,7 +322,7 @@ where
         let strings = sections.strings(endian, data, strings)?;
         for definition in definitions {
             let (definition, mut names) = definition?;
-            // The base definition has the name of the library, not of a version.
+            // Skip the base definition, which names the library rather than a version.
             if !definition.vd_flags.get(endian).contains(VER_FLG_BASE)
                 && let Some(name) = names.next()?
             {
@@ -333,7 +338,7 @@ where
             for property in note.gnu_properties(endian).into_iter().flatten() {
                 let property = property?;
                 if property.pr_type() == GNU_PROPERTY_X86_ISA_1_NEEDED {
-                    // One bit for each level, from level 1 on.
+                    // One bit per level, starting with level 1.
                     let bits = property.data_u32(endian)? & 0b1111;
                     object.level = object.level.max((u32::BITS - bits.leading_zeros()) as u8);
                 }

@@ -1,4 +1,4 @@
-//! What a machine provides for engines from other machines.
+//! Checks whether this machine can run engines built on other machines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,8 @@ use super::loader::{Search, read_elf};
 /// The libraries whose versions engines from other machines may require.
 const LIBRARIES: [&str; 4] = ["libc.so.6", "libm.so.6", "libstdc++.so.6", "libgcc_s.so.1"];
 
-/// What a machine provides for engines from other machines. The default knows nothing and finds nothing lacking.
+/// The library versions and CPU level that a machine provides. The default value describes an
+/// unknown machine, and never reports anything as missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Machine {
     /// The symbol versions that each library defines.
@@ -35,7 +36,8 @@ impl Machine {
         Self::new(LIBRARIES.into_iter().filter_map(defined), level())
     }
 
-    /// Describes a machine whose libraries define these versions and whose processor has this level.
+    /// Describes a machine whose libraries define these versions and whose processor has this
+    /// level.
     pub fn new(libraries: impl IntoIterator<Item = (String, BTreeSet<String>)>, level: u8) -> Self {
         Self {
             libraries: libraries.into_iter().collect(),
@@ -43,8 +45,8 @@ impl Machine {
         }
     }
 
-    /// Returns the first thing that these programs need and this machine lacks, for display; `None` if nothing is known
-    /// to be lacking.
+    /// Describes the first requirement of these programs that this machine does not meet. Returns
+    /// `None` if nothing is known to be missing.
     pub fn lacks(&self, native: &Native) -> Option<String> {
         if self.level > 0 && native.level > self.level {
             let needs = native.level;
@@ -74,7 +76,8 @@ impl Machine {
             (other_family == family).then_some((numbers, other))
         });
         match of_family.max() {
-            // A library for another word size starts with another version, so a missing older version is not a lack.
+            // Libraries for different word sizes start at different versions, so a missing older
+            // version is not a problem.
             Some((numbers, _)) if wanted <= numbers => None,
             Some((_, highest)) => Some(format!(
                 "the engine needs {shown}, but the peer has {highest} ({library})"
@@ -118,8 +121,9 @@ fn level() -> u8 {
     0
 }
 
-/// Splits a version into its family and its numbers: `GLIBC_2.38` is (`GLIBC`, [2, 38]). Returns `None` for a version
-/// without numbers, such as `GLIBC_ABI_DT_RELR`, which can only be equal to another or different.
+/// Splits a version into its family and its numbers: `GLIBC_2.38` is (`GLIBC`, [2, 38]). Returns
+/// `None` for a version without numbers, such as `GLIBC_ABI_DT_RELR`, which can only be compared
+/// for equality.
 pub(super) fn numbered(name: &str) -> Option<(&str, Vec<u32>)> {
     let (family, numbers) = name.rsplit_once('_')?;
     let numbers: Vec<u32> = numbers

@@ -1,10 +1,11 @@
-//! Finds out from files what an engine needs from a machine, and whether a machine provides it, before anything is sent
-//! or run.
+//! Statically determines what an engine requires of a machine, and whether a machine provides it,
+//! before anything is sent or run.
 //!
-//! The client reads the engine and the libraries that it loads, found as the dynamic loader would find them. Libraries
-//! that the peer cannot be expected to have are sent along. For the others, the work packet lists the highest symbol
-//! versions that are required. The peer compares these with what its libraries define. The probe run finds what this
-//! misses, such as a library that the peer lacks, or another loader.
+//! The client reads the engine and its libraries, resolving them as the dynamic loader would.
+//! Libraries that the peer cannot be expected to have are sent with the engine. For the others, the
+//! work packet lists the highest required symbol versions, which the peer compares with those that
+//! its libraries define. The probe run catches what this misses, such as a library that the peer
+//! lacks, or a different loader.
 
 mod loader;
 mod machine;
@@ -22,7 +23,8 @@ use self::loader::{Library, Object, Search, read_elf};
 pub use self::machine::Machine;
 use self::machine::numbered;
 
-/// Name prefixes of the parts of the C library. They belong to its loader and cannot be sent without it.
+/// Name prefixes of the C library's components. They are tied to their loader and cannot be sent
+/// without it.
 const C_LIBRARY: [&str; 9] = [
     "libc.so.",
     "ld-linux",
@@ -35,23 +37,24 @@ const C_LIBRARY: [&str; 9] = [
     "libc.musl-",
 ];
 
-/// What engines need from a machine.
+/// What a set of engines requires of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survey {
-    /// The highest version of each family that a library which is not sent along must define.
+pub struct Requirements {
+    /// The highest required version in each family, for the libraries that are not sent.
     pub versions: Vec<Version>,
-    /// The highest x86-64 level that one of the files declares to need; 0 if none declares one.
+    /// The highest x86-64 level that any of the files requires, or 0 if none declares one.
     pub level: u8,
-    /// Libraries to send along under these names, so that they are found before all others. Other machines cannot be
-    /// expected to have them at the same place, and they do not lie beside the engine.
+    /// Libraries to send under these names, so that they take precedence over all others. They are
+    /// not next to the engine, and other machines cannot be expected to have them at the same path.
     pub libraries: BTreeMap<String, PathBuf>,
-    /// The first engine that is not an ELF program, such as a script: it is unknown what it loads.
+    /// The first engine that is not an ELF program, such as a script. Its dependencies are unknown.
     pub not_elf: Option<PathBuf>,
 }
 
-/// Why it is unknown what engines need, or why that cannot be sent. The message reads well after "cannot ".
+/// An error determining or sending the dependencies of an engine. The message is a phrase that
+/// follows "cannot ".
 #[derive(Debug, thiserror::Error)]
-pub enum SurveyError {
+pub enum RequirementsError {
     /// A program or library cannot be read.
     #[error(transparent)]
     Elf(#[from] ElfError),
@@ -65,22 +68,29 @@ pub enum SurveyError {
     },
 }
 
-/// Reads these engines, given by absolute paths, and what they load. `environment` is LD_LIBRARY_PATH. Blocks.
+/// Determines the requirements of these engines, given as absolute paths, and of the libraries that
+/// they load. `environment` is LD_LIBRARY_PATH. Blocking.
 ///
 /// Libraries that an engine loads by `dlopen` are not found.
 ///
 /// # Errors
-/// [`SurveyError`] if a file cannot be read, or an engine runs with a C library that is not the system's.
-pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, SurveyError> {
+/// [`RequirementsError`] if a file cannot be read, or an engine runs with a C library that is not
+/// the system's.
+pub fn requirements(
+    engines: &[PathBuf],
+    environment: &[PathBuf],
+) -> Result<Requirements, RequirementsError> {
     let search = Search::new(environment.to_vec());
-    let mut found = Survey::default();
+    let mut found = Requirements::default();
     let mut versions = BTreeSet::new();
-    // Names of libraries to send: the loader loads only one library of each name.
+    // The names of the libraries to send. Names are enough, since the loader loads only one library
+    // of each name.
     let mut sent = BTreeSet::new();
     let mut open = Vec::new();
     for engine in engines {
         match read_elf(engine)? {
-            // A program that is started through a link finds libraries next to itself, not next to the link.
+            // `$ORIGIN` refers to the program's real location, not to a symlink through which it is
+            // started.
             Some(object) => {
                 let path = engine.real_path().unwrap_or_else(|_| engine.clone());
                 open.push((path, object, Vec::new()));
@@ -92,13 +102,15 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
         .iter()
         .filter_map(|engine| engine.parent().map(Path::to_owned))
         .collect();
-    // Follow what each file loads, as the loader would. A library of the system is neither sent nor followed: the peer has
-    // its own, and only the versions that are required of it matter. Any other library is sent, and followed in turn.
+    // Follow the dependencies as the loader would. System libraries are neither sent nor followed:
+    // the peer has its own, so only the required versions matter. All other libraries are sent and
+    // followed recursively.
     while let Some((path, object, inherited)) = open.pop() {
         found.level = found.level.max(object.level);
         versions.extend(object.versions.iter().cloned());
         for name in &object.needed {
-            // The probe run finds out about libraries that are missing here too or are named by a path.
+            // Libraries that are specified by path, or that are missing here too, are left to the
+            // probe run.
             if name.contains('/') || sent.contains(name) {
                 continue;
             }
@@ -109,7 +121,7 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
                 continue;
             }
             if C_LIBRARY.iter().any(|part| name.starts_with(part)) {
-                return Err(SurveyError::OwnCLibrary {
+                return Err(RequirementsError::OwnCLibrary {
                     engine: path,
                     library: library.path,
                 });
@@ -120,20 +132,22 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
                 object: library,
                 beside,
             } = library;
-            // A library beside the engine, which the engine looks for there, travels with the other files of that directory.
+            // A library that the engine finds next to itself is sent with the rest of that
+            // directory anyway.
             if !(beside && is_in(&place, &dirs)) {
                 found.libraries.insert(name.clone(), place.clone());
             }
             open.push((place, library, passed_on(&inherited, &path, &object)));
         }
     }
-    // A library that is sent brings its versions along.
+    // Libraries that are sent satisfy their own version requirements.
     versions.retain(|version| !sent.contains(&version.library));
     found.versions = highest(versions);
     Ok(found)
 }
 
-/// Returns the architecture of a program, as Rust names it; `None` if it is no ELF file of a known one.
+/// Returns Rust's name for a program's architecture. Returns `None` if the program is not ELF or
+/// the architecture is unknown.
 pub fn arch_of(program: &Path) -> Option<&'static str> {
     read_elf(program).ok()??.kind.arch()
 }
@@ -143,12 +157,14 @@ pub fn runs_here(arch: &str) -> bool {
     runs_on(arch, std::env::consts::ARCH)
 }
 
-/// Whether programs for `arch` may run on a `machine`: they are for its own architecture, or the 32-bit one before it.
+/// Whether programs for `arch` can run on `machine`: the architectures are the same, or `arch` is
+/// the 32-bit predecessor of `machine`.
 pub fn runs_on(arch: &str, machine: &str) -> bool {
     arch == machine || matches!((arch, machine), ("x86", "x86_64") | ("arm", "aarch64"))
 }
 
-/// Whether a library lies directly in one of these directories, and is therefore sent with their other files.
+/// Whether a library is directly inside one of these directories, and is therefore sent with their
+/// other files.
 fn is_in(library: &Path, dirs: &BTreeSet<PathBuf>) -> bool {
     let real = |dir: &Path| dir.real_path().ok();
     let dir = library.parent().and_then(real);
@@ -177,7 +193,8 @@ fn highest(versions: BTreeSet<Version>) -> Vec<Version> {
     highest.into_values().collect()
 }
 
-/// Returns the program, and the libraries, snapshots and data files beside it. Only their names tell.
+/// Returns the program, and the libraries, snapshots and data files next to it. These are
+/// recognised by name only.
 pub fn with_files_beside(program: &Path) -> Vec<PathBuf> {
     let entries = program
         .parent()

@@ -1,4 +1,5 @@
-//! Tests with engines and libraries made by the C compiler, which building this project needs anyway.
+//! Tests with engines and libraries made by the C compiler, which building this project needs
+//! anyway.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -10,7 +11,7 @@ use flotilla_messages::packet::{Native, Version};
 
 use super::loader::read_elf;
 use super::machine::numbered;
-use super::{Machine, Survey, survey};
+use super::{Machine, Requirements, requirements};
 
 /// A directory in which C programs are compiled.
 struct Bench {
@@ -50,7 +51,8 @@ impl Bench {
         path
     }
 
-    /// Builds an engine with these arguments. It loads `outer/libouter.so`, which loads `inner/libinner.so`.
+    /// Builds an engine with these arguments. It loads `outer/libouter.so`, which loads
+    /// `inner/libinner.so`.
     fn engine(&self, args: &[&str]) -> PathBuf {
         self.compile(
             "inner/libinner.so",
@@ -79,8 +81,8 @@ impl Bench {
     }
 }
 
-fn names(survey: &Survey) -> Vec<&str> {
-    survey.libraries.keys().map(String::as_str).collect()
+fn names(requirements: &Requirements) -> Vec<&str> {
+    requirements.libraries.keys().map(String::as_str).collect()
 }
 
 /// Whether the engine runs with `libraries` as the only directory in LD_LIBRARY_PATH.
@@ -96,7 +98,7 @@ fn runs(engine: &Path, libraries: &Path) -> bool {
 fn libraries_outside_of_the_system_are_found_as_the_loader_finds_them() {
     let bench = Bench::new();
     let engine = bench.engine(&["-Wl,-rpath,$ORIGIN/../outer"]);
-    let found = survey(std::slice::from_ref(&engine), &[]).unwrap();
+    let found = requirements(std::slice::from_ref(&engine), &[]).unwrap();
     assert_eq!(names(&found), ["libinner.so", "libouter.so"]);
     assert!(
         found
@@ -106,8 +108,8 @@ fn libraries_outside_of_the_system_are_found_as_the_loader_finds_them() {
         "{found:?}"
     );
     assert_eq!(found.not_elf, None);
-    // The libraries that were found are those that the loader needs: with them, the engine runs where its rpath leads
-    // nowhere.
+    // The libraries that were found are those that the loader needs: with them, the engine runs
+    // where its rpath leads nowhere.
     let apart = bench.path("far/away/engine");
     let libraries = bench.path("libraries");
     fs::create_dir_all(apart.parent().unwrap()).unwrap();
@@ -125,10 +127,10 @@ fn the_environment_leads_to_libraries_too() {
     let bench = Bench::new();
     let engine = bench.engine(&[]);
     assert_eq!(
-        names(&survey(std::slice::from_ref(&engine), &[]).unwrap()),
+        names(&requirements(std::slice::from_ref(&engine), &[]).unwrap()),
         [""; 0]
     );
-    let found = survey(&[engine], &[bench.path("outer")]).unwrap();
+    let found = requirements(&[engine], &[bench.path("outer")]).unwrap();
     assert_eq!(names(&found), ["libinner.so", "libouter.so"]);
 }
 
@@ -143,11 +145,12 @@ fn a_library_next_to_the_engine_stays_there_if_the_engine_looks_there() {
     let text = "int own(void); int main(void) { return own(); }";
     let beside = ["-Lbin", "-lown", "-Wl,-rpath,$ORIGIN"];
     let engine = bench.compile("bin/engine", text, &beside);
-    assert_eq!(names(&survey(&[engine], &[]).unwrap()), [""; 0]);
-    // Other machines would not find a library there that is found here only because of the environment.
+    assert_eq!(names(&requirements(&[engine], &[]).unwrap()), [""; 0]);
+    // Other machines would not find a library there that is found here only because of the
+    // environment.
     let engine = bench.compile("bin/engine", text, &["-Lbin", "-lown"]);
     assert_eq!(
-        names(&survey(&[engine], &[bench.path("bin")]).unwrap()),
+        names(&requirements(&[engine], &[bench.path("bin")]).unwrap()),
         ["libown.so"]
     );
 }
@@ -171,7 +174,7 @@ fn an_engine_behind_a_link_finds_the_files_next_to_its_target() {
     std::os::unix::fs::symlink(&engine, &link).unwrap();
     assert!(runs(&link, Path::new("/nowhere")));
     // On another machine, the engine will lie where the link is.
-    assert_eq!(names(&survey(&[link], &[]).unwrap()), ["libown.so"]);
+    assert_eq!(names(&requirements(&[link], &[]).unwrap()), ["libown.so"]);
 }
 
 #[test]
@@ -179,22 +182,22 @@ fn files_that_are_not_elf_programs_are_reported() {
     let bench = Bench::new();
     let script = bench.path("engine");
     fs::write(&script, "#!/bin/sh\n").unwrap();
-    let found = survey(std::slice::from_ref(&script), &[]).unwrap();
+    let found = requirements(std::slice::from_ref(&script), &[]).unwrap();
     assert_eq!(
         found,
-        Survey {
+        Requirements {
             not_elf: Some(script.clone()),
-            ..Survey::default()
+            ..Requirements::default()
         }
     );
     fs::write(&script, "\x7fELF and nothing more").unwrap();
     assert!(
-        survey(&[script], &[])
+        requirements(&[script], &[])
             .unwrap_err()
             .to_string()
             .contains("engine")
     );
-    assert!(survey(&[bench.path("nothing")], &[]).is_err());
+    assert!(requirements(&[bench.path("nothing")], &[]).is_err());
 }
 
 #[test]
@@ -204,7 +207,7 @@ fn files_that_are_not_elf_programs_are_reported() {
 )]
 fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
     let own = std::env::current_exe().unwrap();
-    let found = survey(&[own], &[]).unwrap();
+    let found = requirements(&[own], &[]).unwrap();
     let libc = found
         .versions
         .iter()
@@ -252,7 +255,7 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
 fn only_the_highest_version_of_a_family_is_required() {
     let own = std::env::current_exe().unwrap();
     let all = read_elf(&own).unwrap().unwrap().versions;
-    let found = survey(&[own], &[]).unwrap().versions;
+    let found = requirements(&[own], &[]).unwrap().versions;
     let of_libc = |versions: &[Version]| {
         versions
             .iter()
@@ -285,7 +288,7 @@ fn a_program_that_names_its_processor_is_believed() {
     let bench = Bench::new();
     let text = "int main(void) { return 0; }";
     let plain = bench.compile("plain", text, &[]);
-    assert!(survey(&[plain], &[]).unwrap().level <= 1);
+    assert!(requirements(&[plain], &[]).unwrap().level <= 1);
     let program = bench.compile("third", text, &["-Wl,-z,x86-64-v3"]);
-    assert_eq!(survey(&[program], &[]).unwrap().level, 3);
+    assert_eq!(requirements(&[program], &[]).unwrap().level, 3);
 }

@@ -1,11 +1,12 @@
-//! The client's copies of the large files that it has sent last, against which it makes differences.
+//! The client's cache of the large files that it last sent, which serve as bases for delta
+//! transfers.
 //!
 //! ```text
 //! DIR/<digest of the file's path>-<digest of its content>
 //! ```
 //!
-//! There is one copy for each path. Its mtime is the time of its last use. Nothing depends on this cache: whatever goes
-//! wrong with it, the file travels whole.
+//! There is one copy per path, and its mtime is the time of its last use. The cache is best-effort:
+//! if anything goes wrong, the file is sent in full.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -22,14 +23,14 @@ use flotilla_os::files::{create_private_dirs, open_unfollowed};
 
 use super::tree::{Source, Tree};
 
-/// The maximum size of all copies in bytes. Those that were used longest ago give way.
+/// Maximum total size of the copies in bytes. The least recently used ones are evicted.
 const MAX_BYTES: u64 = 1 << 30;
 
-/// The bases for the large files of one tree. The default has none, and keeps nothing.
+/// The delta bases for the large files of one tree. The default has no bases and caches nothing.
 #[derive(Debug, Default)]
 pub struct Bases {
     dir: PathBuf,
-    /// The files that differ from their copies, or have none, by their digests.
+    /// The files that differ from their cached copy or have none, by digest.
     changed: BTreeMap<Digest, ChangedFile>,
 }
 
@@ -37,20 +38,21 @@ pub struct Bases {
 struct ChangedFile {
     source: Source,
     base: Option<Base>,
-    /// All peers of a run share the work for one file.
+    /// Shared by all peers of a run, so that the work for each file is only done once.
     state: Mutex<FileState>,
 }
 
 #[derive(Debug, Default)]
 struct FileState {
-    /// The base, until the difference is made. It is open, because the new copy soon takes its place.
+    /// The base, until the delta has been computed. It is held open because the new copy will soon
+    /// replace it.
     base: Option<File>,
     difference: Option<Arc<[u8]>>,
     /// Whether the new version is in the cache.
     is_kept: bool,
 }
 
-/// A file of the cache.
+/// A file in the cache.
 struct CachedCopy {
     path: PathBuf,
     /// The digest of the original's path.
@@ -67,7 +69,7 @@ impl Bases {
         let mut files: Vec<_> = tree
             .files
             .iter()
-            .filter(|(_, it)| is_suitable(it))
+            .filter(|(_, source)| is_suitable(source))
             .collect();
         files.sort_by_key(|(_, source)| std::cmp::Reverse(source.size));
         let mut changed = BTreeMap::new();
@@ -99,8 +101,8 @@ impl Bases {
         self.changed.values().filter_map(|file| file.base).collect()
     }
 
-    /// Prepares to send a blob to a peer that has the bases `held`, and keeps a copy of it for the next run. Returns the
-    /// base and the difference, unless the blob must travel whole. Blocks.
+    /// Prepares to send a blob to a peer that has the bases `held`, and caches a copy for the next
+    /// run. Returns the base and the delta, or `None` if the blob must be sent in full. Blocking.
     pub fn prepare(&self, blob: &Digest, held: &[Digest]) -> Option<(Digest, Arc<[u8]>)> {
         let file = self.changed.get(blob)?;
         let base = file.base.filter(|base| held.contains(&base.digest));
@@ -111,7 +113,7 @@ impl Bases {
         Some((base?.digest, state.difference.clone()?))
     }
 
-    /// Makes the difference from this base and the new copy, as far as that has not been tried before.
+    /// Computes the delta from this base and caches the new copy. Each is attempted only once.
     fn update(
         &self,
         blob: &Digest,
@@ -137,7 +139,8 @@ impl Bases {
         Ok(())
     }
 
-    /// Writes the copy for a path, in the place of its earlier one and of those that exceed the limit.
+    /// Writes the copy for a path, evicting the path's previous copy and any others that exceed the
+    /// limit.
     fn keep(&self, key: Digest, digest: &Digest, content: &[u8]) -> io::Result<()> {
         create_private_dirs(&self.dir)?;
         let mut bytes = content.len() as u64;
@@ -156,7 +159,7 @@ fn key_of(path: &Path) -> Digest {
     Digest::from_content(path.as_os_str().as_encoded_bytes())
 }
 
-/// Returns the files of the cache, the one that was used last at the end.
+/// Returns the cached files, least recently used first.
 fn copies(dir: &Path) -> Vec<CachedCopy> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let mut copies: Vec<_> = entries.filter_map(|entry| copy_at(&entry)).collect();

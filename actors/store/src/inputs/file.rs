@@ -1,4 +1,4 @@
-//! One file: its metadata, and the digest of its content.
+//! Reads the metadata and content digest of a single file.
 
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
@@ -16,11 +16,12 @@ pub(super) const BUFFER: usize = 128 << 10;
 /// The maximum size in bytes of files whose content is kept.
 pub(super) const SMALL: u64 = 64 << 10;
 
-/// Where a file is. In an open directory, the kernel need not walk the whole path again for each file.
+/// The location of a file. Using an open directory saves the kernel from resolving the full path
+/// for each file.
 #[derive(Clone, Copy)]
 pub(super) struct Location<'a> {
     pub directory: Option<&'a Directory>,
-    /// The path from that directory, or else from the working directory.
+    /// The path relative to `directory` or, without one, to the working directory.
     pub name: &'a Path,
     /// The whole path, for errors.
     pub path: &'a Path,
@@ -61,7 +62,7 @@ pub(super) struct Content {
     pub(super) digest: Digest,
     /// The file's metadata, which did not change while it was read.
     pub(super) stat: FileStamp,
-    /// Whether the file is small, and the buffer begins with all of it.
+    /// Whether the file is small and its entire content is at the start of the buffer.
     pub(super) is_in_buffer: bool,
 }
 
@@ -95,7 +96,7 @@ fn digest_watched(
             size += count as u64;
             last = count;
             watch();
-            // A writer appends to the file faster than it is read.
+            // The file is growing, possibly faster than it can be read.
             if size > before.size {
                 return Ok(None);
             }
@@ -104,7 +105,7 @@ fn digest_watched(
             }
         }
         let after = regular_stamp(&file.metadata()?);
-        // Some file systems return less than was asked for: the buffer then has only the last piece.
+        // Some file systems return short reads, in which case the buffer only holds the last chunk.
         let is_in_buffer = size <= SMALL && last as u64 == size;
         Ok(
             (size == before.size && Some(before) == after).then(|| Content {
@@ -186,7 +187,8 @@ mod tests {
                 digest_watched(Location::new(&path), &mut vec![0; BUFFER], || {
                     if !changed {
                         changed = true;
-                        // Repeat until the metadata differs: the steps of file times are milliseconds long.
+                        // Repeat until the metadata differs: the steps of file times are
+                        // milliseconds long.
                         let before = fs::metadata(&path)
                             .map(|meta| FileStamp::from(&meta))
                             .unwrap();

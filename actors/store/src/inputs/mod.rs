@@ -1,10 +1,12 @@
-//! The client's side of inputs: from files on disk to a Merkle tree, and from the blobs that a peer lacks to packs.
+//! The client side of input transfer: builds a Merkle tree from files on disk, and packs the blobs
+//! that a peer lacks.
 //!
-//! [`scan`] reads a [`Selection`] into a [`Tree`], on all cores, and skips the large files that a [`StatCache`] knows.
-//! [`Packs`] then yields the blobs that a peer requests. A [`WatchedFile`] tells whether a file still has the content that
-//! the run began with.
+//! [`scan`] reads a [`Selection`] into a [`Tree`] in parallel, skipping large files whose digests
+//! are in the [`StatCache`]. [`Packs`] then yields the blobs that a peer requests. A
+//! [`WatchedFile`] detects whether a file has changed since the run started.
 //!
-//! Everything here blocks, on the disk and on all cores, and must not be called on the thread of an arbiter.
+//! Everything here blocks on disk I/O or uses all cores, so it must not be called on an arbiter
+//! thread.
 
 mod bases;
 mod file;
@@ -30,7 +32,7 @@ pub use self::stat_cache::{SaveError, StatCache};
 use self::stat_cache::{StatRecord, today};
 use self::tree::Builder;
 pub use self::tree::{Counts, Source, Tree, UnsentInputs};
-pub use self::walk::LEFT_OUT;
+pub use self::walk::EXCLUDED;
 use self::walk::{Base, FoundFile, Start, walk};
 pub use self::watched::{ScannedFile, WatchedFile};
 
@@ -38,19 +40,20 @@ pub use self::watched::{ScannedFile, WatchedFile};
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(Default))]
 pub struct Selection {
-    /// The root of the tests. Places in the tree are relative to it. If it is restricted, nothing is sent that it does
-    /// not allow.
+    /// The root of the tests. A *place* in the tree is a path relative to it. If the root is
+    /// restricted, only what it allows is sent.
     pub root: ReadRoot,
-    /// Files and directories below the root, relative to it. An empty path selects everything. A file may be selected
-    /// several times.
+    /// Files and directories below the root, relative to it. An empty path selects everything. A
+    /// file may be selected several times.
     pub chosen: Vec<PathBuf>,
-    /// Further files and directories, from anywhere.
+    /// Additional files and directories, which may be outside the root.
     pub placed: Vec<Placed>,
-    /// Files with credentials, and the files and directories that the run writes. They are left out under any of their names.
+    /// Credential files, and the files and directories that the run writes. They are matched by
+    /// inode, so they are excluded under any path.
     pub withheld: Vec<PathBuf>,
 }
 
-/// A file or directory that gets a place in the tree, such as the engine.
+/// A file or directory, such as the engine, that is mapped to a given place in the tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placed {
     /// The path on disk. A link is followed.
@@ -59,14 +62,15 @@ pub struct Placed {
     pub place: PathBuf,
 }
 
-/// Makes the tree of a selection. Large files that the cache knows to be unchanged are not read. Other large ones are
-/// added to the cache, which the caller has to [save](StatCache::save).
+/// Builds the tree for a selection. Large files that are unchanged according to the cache are not
+/// read. Other large files are added to the cache, which the caller must [save](StatCache::save).
 ///
-/// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have no mode. Symbolic links
-/// are not followed, and [`LEFT_OUT`] is skipped. Blocks, and uses all cores.
+/// Files keep their [`FileMode`](flotilla_messages::inputs::FileMode); directories have no mode.
+/// Symbolic links are not followed, and [`EXCLUDED`] is skipped. Blocks, and uses all cores.
 ///
 /// # Errors
-/// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].
+/// [`ScanError`], with the path, for anything that cannot be sent and is not recorded in
+/// [`UnsentInputs`].
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
     let root = selection
         .root
@@ -97,7 +101,8 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         unsent.placed.push(place.clone());
         starts.push(Start { path, place, base });
     }
-    // The walk follows no link, so only the way to each start can lead outside.
+    // The walk does not follow links, so only the path to a starting point can lead outside the
+    // root.
     for Start { path, .. } in starts.iter().filter(|start| !start.path.is_symlink()) {
         selection.root.check(path).map_err(ScanError::io(path))?;
     }
@@ -135,7 +140,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         }
         builder.finish()
     };
-    // Both halves sort all files, and the first peer waits for them.
+    // Both steps sort all files while the first peer is waiting, so run them in parallel.
     let ((files, counts), directories) = rayon::join(|| sources(all()), directories);
     let (root, directories) = directories?;
     let mut scanned: Vec<_> = found
@@ -163,14 +168,14 @@ fn sources<'a>(found: impl Iterator<Item = &'a FoundFile>) -> (BTreeMap<Digest, 
         counts.files += 1;
         counts.bytes += found.file.stat.size;
         counts.read += u64::from(found.read);
-        // A tree may not have more files than fit into a u32.
+        // A valid tree has fewer than `u32::MAX` files.
         numbered.push((
             found.file.digest,
             u32::try_from(counts.files).unwrap_or(u32::MAX),
             found,
         ));
     }
-    // Far quicker than to insert them into the map one by one.
+    // Sorting and collecting is much faster than inserting into the map one by one.
     numbered.sort_unstable_by_key(|(digest, order, _)| (*digest, *order));
     numbered.dedup_by_key(|(digest, ..)| *digest);
     let source = |(digest, order, FoundFile { file, content, .. }): (_, _, &FoundFile)| {
@@ -187,7 +192,8 @@ fn sources<'a>(found: impl Iterator<Item = &'a FoundFile>) -> (BTreeMap<Digest, 
     (numbered.into_iter().map(source).collect(), counts)
 }
 
-/// Returns the links that lead to one of these files, each with the content of that file.
+/// Returns the symlinks that point to one of these files, each with that file's digest and
+/// metadata.
 fn linked(links: Vec<PathBuf>, files: &[ScannedFile]) -> Vec<ScannedFile> {
     if links.is_empty() {
         return Vec::new();
@@ -228,7 +234,7 @@ fn confined(path: &Path) -> Result<PathBuf, ScanError> {
     path.components().filter_map(part).collect()
 }
 
-/// Why a selection cannot be made into a tree.
+/// An error building the tree for a selection.
 #[derive(Debug, thiserror::Error)]
 pub enum ScanError {
     /// A file or directory cannot be read.
@@ -236,7 +242,7 @@ pub enum ScanError {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying OS error.
         source: io::Error,
     },
     /// A path of the selection is absolute, contains `..`, or is empty where a name is needed.
@@ -280,14 +286,14 @@ pub enum ScanError {
 }
 
 impl ScanError {
-    /// Converts an error of the system; for `map_err`.
+    /// Returns a function for `map_err` that wraps an I/O error.
     fn io(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::Io { path, source }
     }
 }
 
-/// Why a blob cannot be sent. The tree no longer matches the disk and must be scanned again.
+/// An error sending a blob. The tree no longer matches the disk and must be scanned again.
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     /// The file cannot be read.
@@ -295,10 +301,10 @@ pub enum SendError {
     Io {
         /// The file.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying OS error.
         source: io::Error,
     },
-    /// The file's content is not what was scanned.
+    /// The file has changed since the scan.
     #[error("cannot send {}: it has changed since the run began", .0.display())]
     Changed(PathBuf),
     /// The peer requests a blob that it was not offered.
@@ -310,7 +316,7 @@ pub enum SendError {
 }
 
 impl SendError {
-    /// Converts an error of reading a file. If the file ends too early, it has changed.
+    /// Converts a read error. An unexpected end of file means that the file has changed.
     fn reading(path: &Path, source: io::Error) -> Self {
         let path = path.to_owned();
         match source.kind() {

@@ -1,4 +1,4 @@
-//! The blobs that a peer lacks, pack by pack.
+//! Streams the blobs that a peer lacks as a sequence of packs.
 
 use std::fs::File;
 use std::io::Read;
@@ -11,18 +11,19 @@ use flotilla_os::files::open_unfollowed;
 use super::SendError;
 use super::tree::{Source, Tree};
 
-/// An iterator over packs that contain all requested blobs, each once. Each step reads files and compresses up to 1
-/// MiB, which blocks for some milliseconds.
+/// An iterator over packs that together contain each requested blob once. Each step reads files and
+/// compresses up to 1 MiB, which blocks for a few milliseconds.
 ///
-/// Directories come first, then files in the order of the scan, not in the order requested: neighbours are similar and
-/// compress better. A blob that is too large for one pack never shares a pack with others, so that packs of small blobs
-/// can be stored as they are. After an error, the iterator ends.
+/// Directories come first, followed by files in scan order rather than request order, because
+/// neighbouring files are similar and compress better. A blob that is too large for one pack never
+/// shares a pack with others, so that packs of small blobs can be stored as is. The iterator ends
+/// after an error.
 #[derive(Debug)]
 pub struct Packs<'a> {
     tree: &'a Tree,
     ahead: vec::IntoIter<Digest>,
-    /// A blob that has been sent in part.
-    begun: Option<Begun<'a>>,
+    /// A partially sent blob.
+    partial: Option<PartialBlob<'a>>,
     packer: Packer,
     /// The piece of a file that was read last.
     piece: Vec<u8>,
@@ -31,7 +32,7 @@ pub struct Packs<'a> {
 
 /// A blob that is read piece by piece.
 #[derive(Debug)]
-struct Begun<'a> {
+struct PartialBlob<'a> {
     digest: Digest,
     total: u64,
     offset: u64,
@@ -46,7 +47,7 @@ enum PackContent<'a> {
         path: &'a Path,
         hasher: Box<Hasher>,
     },
-    /// What is left of content that was kept in memory when its digest was computed.
+    /// The remainder of content that was cached in memory during the scan.
     Bytes(&'a [u8]),
 }
 
@@ -69,8 +70,8 @@ impl<'a> Packs<'a> {
     /// Creates the packs of these blobs of the tree.
     ///
     /// # Errors
-    /// [`SendError::NotInTree`] if a blob is not in the tree, since a peer gets only what it was offered;
-    /// [`SendError::Pack`] if no packer can be created.
+    /// [`SendError::NotInTree`] if a blob is not in the tree, since a peer may only fetch what it
+    /// was offered, or [`SendError::Pack`] if the packer cannot be created.
     pub fn new(tree: &'a Tree, asked: impl IntoIterator<Item = Digest>) -> Result<Self, SendError> {
         let mut order = Vec::new();
         for digest in asked {
@@ -86,7 +87,7 @@ impl<'a> Packs<'a> {
         Ok(Self {
             tree,
             ahead: order.into_iter(),
-            begun: None,
+            partial: None,
             packer: Packer::new()?,
             piece: Vec::new(),
             has_failed: false,
@@ -101,18 +102,19 @@ impl<'a> Packs<'a> {
     fn next_pack(&mut self) -> Result<Option<Pack>, SendError> {
         while let Some(mut blob) = self.next_blob()? {
             let room = self.packer.room().unwrap_or(0);
-            // A blob is split only if no pack could hold it. One that does not fit beside others begins the next pack.
+            // Only split a blob if no pack could hold it. If it merely does not fit in this pack,
+            // it starts the next one.
             let fits = self.packer.room().is_some() && blob.left() <= room as u64;
             if !fits && !self.packer.is_empty() {
-                self.begun = Some(blob);
+                self.partial = Some(blob);
                 break;
             }
             let is_whole = fits && blob.offset == 0;
             blob.add_to(&mut self.packer, room, &mut self.piece)?;
             if blob.left() > 0 {
-                self.begun = Some(blob);
+                self.partial = Some(blob);
             }
-            // A piece shares its pack with nothing, not even the last piece of a blob.
+            // A piece never shares its pack, even if it is the last piece of its blob.
             if !is_whole {
                 break;
             }
@@ -123,10 +125,10 @@ impl<'a> Packs<'a> {
         Ok(Some(self.packer.finish()?))
     }
 
-    /// Returns the blob that was begun, or else opens the next one.
-    fn next_blob(&mut self) -> Result<Option<Begun<'a>>, SendError> {
-        if self.begun.is_some() {
-            return Ok(self.begun.take());
+    /// Returns the partially sent blob, or else opens the next one.
+    fn next_blob(&mut self) -> Result<Option<PartialBlob<'a>>, SendError> {
+        if self.partial.is_some() {
+            return Ok(self.partial.take());
         }
         let Some(digest) = self.ahead.next() else {
             return Ok(None);
@@ -136,7 +138,7 @@ impl<'a> Packs<'a> {
             // `new` has made sure that the tree has every blob.
             None => PackContent::open(&self.tree.files[&digest])?,
         };
-        Ok(Some(Begun {
+        Ok(Some(PartialBlob {
             digest,
             total: self.tree.size(&digest),
             offset: 0,
@@ -158,7 +160,7 @@ impl Iterator for Packs<'_> {
     }
 }
 
-impl Begun<'_> {
+impl PartialBlob<'_> {
     fn left(&self) -> u64 {
         self.total - self.offset
     }
@@ -179,7 +181,8 @@ impl Begun<'_> {
                 file.read_exact(bytes)
                     .map_err(|error| SendError::reading(path, error))?;
                 hasher.update(bytes);
-                // The peer would reject the blob too, but it could not report why.
+                // Check the digest here: the peer would reject the blob too, but could not report
+                // which file changed.
                 if is_last && hasher.digest() != self.digest {
                     return Err(SendError::Changed(path.to_path_buf()));
                 }

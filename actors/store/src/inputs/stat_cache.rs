@@ -1,7 +1,9 @@
-//! Digests of large files that have not changed since they were read, kept in a file from run to run.
+//! A persistent cache of the digests of large files, so that unchanged files need not be read
+//! again.
 //!
-//! An entry is valid while device, inode, size, both times and mode are the same. Nobody can set ctime, so a changed file
-//! with its old mtime is detected. Only files that [are worth the risk](may_keep) have entries.
+//! An entry is valid as long as device, inode, size, mtime, ctime and mode are unchanged. The ctime
+//! cannot be forged, so a modified file is detected even if its mtime was restored. Only files that
+//! [are worth the risk](may_keep) are cached.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +14,8 @@ use flotilla_os::files::{FileStamp, FileSystem};
 use flotilla_os::unix_nanos;
 
 const MAGIC: Magic = *b"FLSTAT\0\x01";
-/// The size in bytes from which a file gets an entry. Ten thousand tests are read in a tenth of a second.
+/// Minimum size in bytes of a cached file. Small files are cheap to read: ten thousand tests take a
+/// tenth of a second.
 const MIN_FILE_SIZE: u64 = 1 << 20;
 /// The number of days after which unused entries are dropped.
 const KEPT_DAYS: u32 = 30;
@@ -27,7 +30,7 @@ pub struct StatCache {
     changed: bool,
 }
 
-/// Why the cache cannot be saved. The only consequence is that the next run reads all files again.
+/// An error saving the cache. The only consequence is that the next run reads all files again.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write {}: {source}", path.display())]
 pub struct SaveError {
@@ -45,7 +48,8 @@ pub(super) struct StatRecord {
 }
 
 impl StatCache {
-    /// Reads the cache from a file. It is empty if the file does not exist or is damaged, which is logged as a warning.
+    /// Reads the cache from a file. It is empty if the file does not exist or is damaged, which is
+    /// logged as a warning.
     pub fn load(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
         let body = checksummed::read(&path, &MAGIC).unwrap_or_default();
@@ -58,7 +62,8 @@ impl StatCache {
         }
     }
 
-    /// Writes the file if the entries have changed. If two runners do so at the same time, the last one wins.
+    /// Writes the file if the entries have changed. If two runners do so at the same time, the last
+    /// one wins.
     ///
     /// # Errors
     /// [`SaveError`] if the file cannot be written.
@@ -81,7 +86,7 @@ impl StatCache {
         self.records.len()
     }
 
-    /// Returns the digest of a file, if the file has not changed since.
+    /// Returns the digest of a file, if the file has not changed since it was cached.
     pub(super) fn get(&self, stat: &FileStamp) -> Option<Digest> {
         let at = self
             .records
@@ -91,10 +96,12 @@ impl StatCache {
         (record.stat == *stat).then_some(record.digest)
     }
 
-    /// Adds the entries of a scan: files that were read, and files for which [`get`](Self::get) returned a digest.
+    /// Merges in the entries from a scan: both files that were read and cache hits from
+    /// [`get`](Self::get).
     pub(super) fn absorb(&mut self, found: Vec<StatRecord>) {
         let today = today();
-        // A stable sort: of two entries of one file, the new one comes first.
+        // The sort is stable, so a file's new entry precedes its old one and survives
+        // deduplication.
         let mut all = found;
         all.extend_from_slice(&self.records);
         all.sort_by_cached_key(StatRecord::key);
@@ -111,8 +118,8 @@ impl StatRecord {
     }
 }
 
-/// Whether the file at `path` may have an entry: it is large, and its times are reliable. `began` is the time when
-/// reading it began.
+/// Whether the file at `path` may be cached: it is large, and its timestamps are reliable. `began`
+/// is when reading it started.
 pub(super) fn may_keep(path: &Path, stat: &FileStamp, began: i64) -> bool {
     stat.size >= MIN_FILE_SIZE
         && FileSystem::at(path).is_some_and(|system| system.shows_changes(stat, began))

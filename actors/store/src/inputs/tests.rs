@@ -3,7 +3,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use flotilla_messages::inputs::{Digest, EntryKind, SurveyError, TreeLimits, survey};
+use flotilla_messages::inputs::{Digest, EntryKind, InventoryError, TreeLimits, take_inventory};
 
 use super::*;
 
@@ -44,8 +44,8 @@ impl Files {
 
 /// Lists everything in a tree, one line per entry.
 fn lines(tree: &Tree) -> Vec<String> {
-    let found = survey(tree.root, &TreeLimits::default(), |digest| {
-        Ok::<_, SurveyError>(tree.directories.get(digest).cloned())
+    let found = take_inventory(tree.root, &TreeLimits::default(), |digest| {
+        Ok::<_, InventoryError>(tree.directories.get(digest).cloned())
     })
     .unwrap();
     assert_eq!(found.missing, []);

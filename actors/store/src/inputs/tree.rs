@@ -16,24 +16,25 @@ use super::watched::ScannedFile;
 /// The files of a run as a Merkle tree.
 #[derive(Clone, Debug)]
 pub struct Tree {
-    /// The digest of the root directory, which names the whole tree.
+    /// The digest of the root directory, which identifies the whole tree.
     pub root: Digest,
     /// The directory that was scanned.
     pub on_disk: ReadRoot,
     /// The encoded directories, by digest.
     pub directories: BTreeMap<Digest, Vec<u8>>,
-    /// The files from which blobs can be read, by digest. For equal files, there is only one.
+    /// The files from which blobs can be read, by digest. Identical files have a single entry.
     pub files: BTreeMap<Digest, Source>,
-    /// The results of the scan.
+    /// Statistics about the scan.
     pub counts: Counts,
     /// What was selected, but cannot be sent.
     pub unsent: UnsentInputs,
-    /// All files, including equal ones, and the links to them.
+    /// All files, including duplicates, and the symlinks to them.
     pub scanned: Vec<ScannedFile>,
 }
 
 impl Tree {
-    /// Returns the answer to `WantAll`: the directories of each level, and then the small files.
+    /// Returns the batches to send for `WantAll`: the directories level by level, followed by the
+    /// small files.
     pub fn all_small(&self) -> Vec<Vec<Digest>> {
         let mut batches = Vec::new();
         let mut level = vec![self.root];
@@ -83,26 +84,27 @@ pub struct Source {
     pub size: u64,
     /// The position among all files by directory and name, from 1.
     pub order: u32,
-    /// The content, if the file is small and had to be read: it need not be read again to be sent.
+    /// The content of a small file that was read during the scan, so that sending it needs no
+    /// second read.
     pub content: Option<Bytes>,
 }
 
-/// The results of a scan, for display.
+/// Statistics about a scan, for display.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// The number of files, including equal ones.
+    /// The number of files, including duplicates.
     pub files: u64,
     /// The size of all files in bytes.
     pub bytes: u64,
-    /// The number of files that were read because the cache did not know them.
+    /// The number of files that were read because they were not in the cache.
     pub read: u64,
 }
 
 /// A tree under construction.
 #[derive(Default)]
-pub(super) struct Builder(BTreeMap<Name, Growing>);
+pub(super) struct Builder(BTreeMap<Name, BuilderNode>);
 
-enum Growing {
+enum BuilderNode {
     Directory(Builder),
     Leaf(EntryKind),
 }
@@ -119,17 +121,17 @@ impl Builder {
             match at
                 .0
                 .entry(name)
-                .or_insert_with(|| Growing::Directory(Self::default()))
+                .or_insert_with(|| BuilderNode::Directory(Self::default()))
             {
-                Growing::Directory(inner) => at = inner,
-                Growing::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
+                BuilderNode::Directory(inner) => at = inner,
+                BuilderNode::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
             }
         }
-        // The usual case, and far quicker than one insertion after the other.
+        // Fast path for the usual case: collecting is much faster than inserting one by one.
         if at.0.is_empty() {
             at.0 = leaves
                 .into_iter()
-                .map(|(name, leaf)| (name, Growing::Leaf(leaf)))
+                .map(|(name, leaf)| (name, BuilderNode::Leaf(leaf)))
                 .collect();
             return Ok(());
         }
@@ -137,9 +139,9 @@ impl Builder {
             match at
                 .0
                 .entry(name.clone())
-                .or_insert_with(|| Growing::Leaf(leaf.clone()))
+                .or_insert_with(|| BuilderNode::Leaf(leaf.clone()))
             {
-                Growing::Leaf(there) if *there == leaf => {}
+                BuilderNode::Leaf(there) if *there == leaf => {}
                 _ => {
                     return Err(ScanError::Conflict(place.join(os_string(name.as_bytes()))));
                 }
@@ -161,10 +163,10 @@ impl Builder {
         blobs: &mut BTreeMap<Digest, Vec<u8>>,
     ) -> Result<Digest, ScanError> {
         let mut entries = Vec::with_capacity(self.0.len());
-        for (name, growing) in self.0 {
-            let node = match growing {
-                Growing::Leaf(node) => node,
-                Growing::Directory(inner) => {
+        for (name, child) in self.0 {
+            let node = match child {
+                BuilderNode::Leaf(node) => node,
+                BuilderNode::Directory(inner) => {
                     let place = place.join(os_string(name.as_bytes()));
                     EntryKind::Directory {
                         digest: inner.fold(&place, blobs)?,
@@ -201,25 +203,27 @@ fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
     place.components().filter_map(name).collect()
 }
 
-/// What was left out of a tree. The tests that name it are not sent either.
+/// Inputs that were excluded from a tree. Tests that refer to them are not sent to peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UnsentInputs {
     /// The reason for each place.
     pub(super) reasons: BTreeMap<PathBuf, String>,
-    /// The places of inputs from elsewhere. They are in the tree even if the way to them is a link here.
+    /// The places of [`Placed`](super::Placed) inputs. They are in the tree even if their local
+    /// path goes through an excluded symlink.
     pub(super) placed: Vec<PathBuf>,
 }
 
 impl UnsentInputs {
-    /// Returns why this test cannot run on a peer. Only the files that its case names are known.
-    pub fn bars(&self, case: &TestCase) -> Option<&str> {
+    /// Returns why this test cannot run on a peer, if it cannot. Only the files that its case
+    /// refers to are checked.
+    pub fn reason_for_case(&self, case: &TestCase) -> Option<&str> {
         if self.reasons.is_empty() {
             return None;
         }
         named_files(case).find_map(|file| self.reason(Path::new(file)))
     }
 
-    /// Returns why this place, or a link on the way to it, was left out.
+    /// Returns why this place, or a symlink among its ancestors, was excluded.
     pub(super) fn reason(&self, place: &Path) -> Option<&str> {
         let reason = place
             .ancestors()
@@ -227,14 +231,14 @@ impl UnsentInputs {
         (!self.placed.iter().any(|placed| place.starts_with(placed))).then_some(reason)
     }
 
-    /// Returns one line for the user, if anything was left out.
+    /// Returns a one-line notice for the user, if anything was excluded.
     pub fn notice(&self) -> Option<String> {
         let mut reasons = self.reasons.keys().filter_map(|place| self.reason(place));
         let first = reasons.next()?;
         Some(match reasons.count() {
-            0 => format!("{first}; peers get no test that names it"),
+            0 => format!("{first}; tests that use it will not run on peers"),
             more => format!(
-                "{first}; peers get no test that names it, and the same holds for {more} more of the inputs"
+                "{first}; tests that use it will not run on peers, and the same applies to {more} more of the inputs"
             ),
         })
     }

@@ -1,4 +1,4 @@
-//! Lists directories and reads their files, both at the same time and on all cores.
+//! Walks directories and reads their files in parallel.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, FileType};
@@ -21,17 +21,18 @@ use super::stat_cache::{StatCache, may_keep};
 use super::watched::ScannedFile;
 
 /// Names of directories that no test reads and that change all the time. They are not sent.
-pub const LEFT_OUT: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
+pub const EXCLUDED: [&str; 5] = [".git", ".hg", ".svn", "__pycache__", ".flotilla"];
 
-/// The maximum number of bytes of new files to keep in memory, so that they are read only once: enough for all files of
-/// a suite that a peer sees for the first time.
+/// Maximum bytes of file content cached in memory to avoid reading it twice. This is enough for all
+/// files of a suite that a peer has never seen.
 const MAX_KEPT_BYTES: u64 = 96 << 20;
 /// The number of entries of one directory that a thread reads at a time.
 const ENTRIES_PER_TASK: usize = 256;
-/// The size in bytes of the blocks of memory that files are read into, and that kept ones stay in.
+/// The size in bytes of the memory blocks that files are read into. Cached content stays in its
+/// block.
 const BLOCK: usize = 4 << 20;
 
-/// A file or directory where a walk begins. A link is not followed.
+/// A starting point of a walk. If it is a symlink, it is not followed.
 pub(super) struct Start {
     pub path: PathBuf,
     /// The place in the tree.
@@ -39,21 +40,23 @@ pub(super) struct Start {
     pub base: Base,
 }
 
-/// A directory that links must not leave, and its place in the tree. The path to the directory contains no links.
+/// A directory that symlinks must not escape, and its place in the tree. Its path contains no
+/// symlinks.
 #[derive(Clone)]
 pub(super) struct Base {
     pub root: PathBuf,
     pub place: PathBuf,
-    /// Whether it is [`Placed`](super::Placed). Nothing of it may stay unsent then: every test needs the engine.
+    /// Whether it is [`Placed`](super::Placed), in which case all of it must be sent, because every
+    /// test needs the engine.
     pub is_placed: bool,
 }
 
-/// Some or all of a directory's entries, without the directories among them.
+/// Some or all of a directory's entries, excluding subdirectories.
 #[derive(Default)]
 pub(super) struct FoundDirectory {
     /// The place in the tree.
     pub place: PathBuf,
-    /// The files and links, as the tree has them.
+    /// The files and symlinks, as tree entries.
     pub leaves: Vec<(Name, EntryKind)>,
     pub files: Vec<FoundFile>,
     /// The paths of the links on disk.
@@ -67,14 +70,15 @@ pub(super) struct FoundFile {
     pub file: ScannedFile,
     /// The content, if it is kept.
     pub content: Option<Bytes>,
-    /// Whether it was read because the cache did not know it.
+    /// Whether it was read because it was not in the cache.
     pub read: bool,
     /// Whether the cache may keep its digest.
     pub is_cacheable: bool,
 }
 
-/// Returns everything at and below the starts, sorted by place and name: neighbours are similar and compress better.
-/// What has the inode of one of `withheld` is left out.
+/// Returns everything at and below the starting points, sorted by place and name because
+/// neighbouring files compress better together. Anything with the same inode as an entry of
+/// `withheld` is excluded.
 ///
 /// # Errors
 /// The first [`ScanError`] in that order.
@@ -104,16 +108,16 @@ pub(super) fn walk(
     found.into_iter().map(|(_, found)| found).collect()
 }
 
-/// The order of results: the place of a directory, and the name of its first entry in the result.
+/// The sort key of a result: the directory's place, and the name of the result's first entry.
 type Position = (PathBuf, PathBuf);
 
-/// What the threads of a walk share.
+/// The state shared by the threads of a walk.
 struct Walk<'a> {
     cache: &'a StatCache,
     withheld: Vec<FileStamp>,
     /// The bytes of content that may still be kept.
     room: AtomicU64,
-    /// The unused rest of blocks that no thread is reading into.
+    /// The unused remainders of blocks that no thread is currently reading into.
     blocks: Mutex<Vec<BytesMut>>,
     found: Mutex<Vec<(Position, Result<FoundDirectory, ScanError>)>>,
 }
@@ -148,7 +152,8 @@ impl Walk<'_> {
         self.keep((place.clone(), PathBuf::new()), found);
     }
 
-    /// Lists a directory. What is in it becomes tasks, so that no stack grows with the depth of the tree.
+    /// Lists a directory. Its entries are processed as separate tasks, so that stack usage does not
+    /// grow with the depth of the tree.
     fn directory<'s>(&'s self, path: &Path, place: &Path, base: &'s Base, scope: &Scope<'s>) {
         if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&FileStamp::from(&meta))) {
             return;
@@ -221,7 +226,7 @@ impl Walk<'_> {
         Ok(to)
     }
 
-    /// Adds an entry that is no directory. `name` is its name in the tree.
+    /// Adds a non-directory entry. `name` is its name in the tree.
     fn add(
         &self,
         to: &mut FoundDirectory,
@@ -278,8 +283,9 @@ impl Walk<'_> {
     fn file(&self, location: Location<'_>) -> Result<FoundFile, ScanError> {
         let began = unix_nanos();
         let path = location.path.to_owned();
-        // A small file is read straight into a large block, and if its content is kept, it stays there: the block is split, and
-        // the next file is read into the rest. That saves an allocation and a copy for each of many thousands of files.
+        // A small file is read straight into a large block, and if its content is kept, it stays
+        // there: the block is split, and the next file is read into the rest. That saves an
+        // allocation and a copy for each of many thousands of files.
         let blocks = || flotilla_os::lock(&self.blocks);
         let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
         let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
@@ -315,7 +321,8 @@ impl Walk<'_> {
         })
     }
 
-    /// Returns what the cache knows of a file. An error is left for the attempt to read the file, which meets it again.
+    /// Looks a file up in the cache. Errors are ignored here, since reading the file will hit them
+    /// again.
     fn known(&self, location: Location<'_>, began: i64) -> Option<Content> {
         let stat = location
             .stat()
@@ -329,13 +336,13 @@ impl Walk<'_> {
     }
 }
 
-/// Returns the entries of a directory, sorted by name, without [`LEFT_OUT`].
+/// Returns the entries of a directory, sorted by name, without [`EXCLUDED`].
 fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name();
-        if !LEFT_OUT.iter().any(|left_out| name == *left_out) {
+        if !EXCLUDED.iter().any(|excluded| name == *excluded) {
             entries.push((name, entry.file_type()?));
         }
     }
@@ -343,15 +350,17 @@ fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
     Ok(entries)
 }
 
-/// Returns the target of the link at `path`, which has the place `place` below `root`. `root` must not contain links.
+/// Returns the target of the link at `path`, which has the place `place` below `root`. `root` must
+/// not contain links.
 ///
-/// A target that stays inside the root by its text is kept unchanged, even if nothing exists there. Any other target,
-/// such as an absolute one, is accepted if it leads to something inside, and becomes the shortest relative path.
+/// A target that lexically stays inside the root is kept unchanged, even if it is dangling. Any
+/// other target, such as an absolute one, is accepted if it resolves to something inside the root,
+/// and is rewritten as the shortest relative path.
 fn link_target(root: &Path, place: &Path, path: &Path) -> Result<Target, ScanError> {
     let text = fs::read_link(path).map_err(ScanError::io(path))?;
     let depth = place.components().count().saturating_sub(1);
     if let Ok(target) = Target::new(text.as_os_str().as_encoded_bytes())
-        && target.climbs() <= depth
+        && target.levels_up() <= depth
     {
         return Ok(target);
     }

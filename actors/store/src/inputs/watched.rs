@@ -1,4 +1,4 @@
-//! Whether a file still has the content that a run began with.
+//! Detects whether a file's content has changed since the run started.
 
 use std::fs;
 use std::io::{self, Read};
@@ -14,11 +14,11 @@ use super::file::{self, BUFFER, Content, Location, SMALL};
 use super::stat_cache::{StatCache, StatRecord, may_keep, today};
 use crate::digest_of;
 
-/// Twice the longest step of the kernel's clock for files, in nanoseconds. Within one step, a file can change again and
-/// keep its metadata.
-const STEP: u64 = 20_000_000;
+/// Twice the coarsest granularity of the kernel's file timestamps, in nanoseconds. Within one tick,
+/// a file can change again without its metadata changing.
+const TIMESTAMP_MARGIN: u64 = 20_000_000;
 
-/// A file as a scan found it.
+/// A file as of the scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScannedFile {
     /// The path on disk.
@@ -26,27 +26,27 @@ pub struct ScannedFile {
     /// The digest of its content.
     pub digest: Digest,
     pub(super) stat: FileStamp,
-    /// Whether any later change shows in the metadata.
+    /// Whether any later change is guaranteed to show in the metadata.
     pub(super) settled: bool,
 }
 
-/// A file whose content is compared with its original one. While its metadata stay the same, that costs one `stat`.
-/// Links are followed.
+/// A file that is compared with its original content. As long as its metadata is unchanged, a check
+/// costs one `stat`. Symlinks are followed.
 #[derive(Debug)]
 pub struct WatchedFile {
     path: PathBuf,
     first: FileStamp,
     /// `None` if the file was written before its original content could be read.
     original: OnceLock<Option<Digest>>,
-    last: Mutex<LastLook>,
+    last: Mutex<LastCheck>,
 }
 
 #[derive(Debug, Default)]
-struct LastLook {
+struct LastCheck {
     /// The metadata for which `differs` holds.
     stat: Option<FileStamp>,
     differs: bool,
-    /// When the file last got its original content back, in nanoseconds since 1970.
+    /// When the file was last restored to its original content, in nanoseconds since the epoch.
     restored: Option<i64>,
 }
 
@@ -59,9 +59,9 @@ impl From<ScannedFile> for WatchedFile {
             settled,
         }: ScannedFile,
     ) -> Self {
-        let last = Mutex::new(LastLook {
+        let last = Mutex::new(LastCheck {
             stat: settled.then_some(stat),
-            ..LastLook::default()
+            ..LastCheck::default()
         });
         Self {
             path,
@@ -73,13 +73,13 @@ impl From<ScannedFile> for WatchedFile {
 }
 
 impl WatchedFile {
-    /// Watches a file from now on; `None` if it is no regular file. Only a small one is read at once: call
-    /// [`Self::read_original`] soon.
+    /// Starts watching a file. Returns `None` if it is not a regular file. Only small files are
+    /// read immediately, so call [`Self::read_original`] soon.
     pub fn from_now(path: PathBuf) -> Option<Self> {
         let first = FileStamp::from(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
-        let last = Mutex::new(LastLook {
+        let last = Mutex::new(LastCheck {
             stat: Some(first),
-            ..LastLook::default()
+            ..LastCheck::default()
         });
         let file = Self {
             path,
@@ -98,8 +98,9 @@ impl WatchedFile {
         &self.path
     }
 
-    /// Finds the digest of the original content: in the cache, or by reading the file, which is then added to it. The
-    /// program of this process is read only when that is needed, since it stays as it is even if its file is replaced.
+    /// Determines the digest of the original content from the cache, or by reading the file and
+    /// caching the result. The current executable is only read on demand, since it remains
+    /// accessible even if its file is replaced.
     pub fn read_original(&self, cache: &mut StatCache) {
         if self.own_program().is_some() {
             return;
@@ -120,17 +121,19 @@ impl WatchedFile {
         });
     }
 
-    /// Returns the digest of the original content; `None` if the file was written before it could be read.
+    /// Returns the digest of the original content; `None` if the file was written before it could
+    /// be read.
     pub fn original(&self) -> Option<Digest> {
         *self.original.get_or_init(|| self.read_if_unwritten())
     }
 
-    /// Whether the file has other content or is gone, or was found so and restored only after `since`, in nanoseconds
-    /// since 1970. The first time, it calls `tell` with what happened, and other callers wait for that.
-    pub fn has_changed(&self, since: i64, tell: impl FnOnce(&str)) -> bool {
+    /// Whether the file is modified or deleted, or was only restored after `since` (in nanoseconds
+    /// since the epoch). On the first change, calls `notify` with a description, while blocking
+    /// other callers.
+    pub fn has_changed(&self, since: i64, notify: impl FnOnce(&str)) -> bool {
         let found = fs::metadata(&self.path);
         let mut last = flotilla_os::lock(&self.last);
-        let was_told = last.differs || last.restored.is_some();
+        let was_reported = last.differs || last.restored.is_some();
         match &found {
             Ok(meta) if last.stat == Some(FileStamp::from(meta)) => {}
             Ok(meta) => self.compare(FileStamp::from(meta), &mut last),
@@ -138,10 +141,10 @@ impl WatchedFile {
                 last.stat = None;
                 last.differs = true;
             }
-            Err(error) => log::debug!("cannot look at {}: {error}", self.path.display()),
+            Err(error) => log::debug!("cannot stat {}: {error}", self.path.display()),
         }
-        if last.differs && !was_told {
-            tell(if found.is_ok() {
+        if last.differs && !was_reported {
+            notify(if found.is_ok() {
                 "has changed"
             } else {
                 "was deleted"
@@ -150,12 +153,12 @@ impl WatchedFile {
         last.differs || last.restored.is_some_and(|restored| restored > since)
     }
 
-    /// Whether the file is gone, or was written after `since`, in nanoseconds since 1970.
+    /// Whether the file is deleted, or was written after `since` (in nanoseconds since the epoch).
     pub fn was_written(&self, since: i64) -> bool {
         fs::metadata(&self.path).map_or(true, |meta| FileStamp::from(&meta).changed > since)
     }
 
-    /// Returns at most `most` bytes of what the file has now.
+    /// Returns up to `most` leading bytes of the file's current content.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -167,11 +170,12 @@ impl WatchedFile {
         Ok(bytes)
     }
 
-    fn compare(&self, stat: FileStamp, last: &mut LastLook) {
-        let settled = unix_nanos().abs_diff(stat.changed) > STEP;
+    fn compare(&self, stat: FileStamp, last: &mut LastCheck) {
+        let settled = unix_nanos().abs_diff(stat.changed) > TIMESTAMP_MARGIN;
         let differs = match (stat.size == self.first.size).then(|| self.read()) {
             Some(Ok(content)) => Some(content.digest) != self.original(),
-            // A lack of descriptors, for example, says nothing about the content.
+            // An error such as running out of descriptors does not mean that the content has
+            // changed.
             Some(Err(ScanError::Io { source, .. })) if !is_absent(&source) => {
                 log::debug!("cannot read {}: {source}", self.path.display());
                 return;
@@ -183,7 +187,7 @@ impl WatchedFile {
         } else {
             last.restored
         };
-        *last = LastLook {
+        *last = LastCheck {
             stat: settled.then_some(stat),
             differs,
             restored,
@@ -197,7 +201,8 @@ impl WatchedFile {
         )
     }
 
-    /// Opens the original content if it is the program of this process. That may have lost its name since.
+    /// Opens the original content if it is the current executable, which may have been unlinked
+    /// since.
     fn own_program(&self) -> Option<fs::File> {
         let program = fs::File::open(flotilla_os::machine::own_program()).ok()?;
         self.is_unwritten(FileStamp::from(&program.metadata().ok()?))
@@ -205,7 +210,7 @@ impl WatchedFile {
     }
 
     fn is_unwritten(&self, stat: FileStamp) -> bool {
-        // A new hard link changes the ctime alone, and so does the removal of one.
+        // Ignore the ctime, which also changes when a hard link is added or removed.
         FileStamp {
             changed: self.first.changed,
             ..stat

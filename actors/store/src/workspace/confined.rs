@@ -1,4 +1,5 @@
-//! Access to directories and files by descriptors. Each is opened from the directory above it, never through a link.
+//! File system access through directory descriptors. Every entry is opened relative to its parent,
+//! without following symlinks.
 
 use std::fs::File;
 use std::os::fd::{AsFd, OwnedFd};
@@ -22,7 +23,7 @@ pub(super) fn open_top(path: &Path) -> Result<OwnedFd, Errno> {
 
 /// Opens the directory at a path from `root`, one component at a time.
 pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
-    // The copy must not take the number of a standard stream.
+    // The duplicate must not reuse the descriptor of a standard stream.
     let mut at = rustix::io::fcntl_dupfd_cloexec(root, 3)?;
     for name in path
         .split(|byte| *byte == b'/')
@@ -33,7 +34,7 @@ pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> 
     Ok(at)
 }
 
-/// Like [`open_path`], but changes no permissions, so that tests may be running.
+/// Like [`open_path`], but never changes permissions, so it is safe while tests are running.
 pub(super) fn peek_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
     let top = fs::openat(root, c".", OPEN_DIRECTORY, Mode::empty())?;
     let mut names = path
@@ -44,15 +45,15 @@ pub(super) fn peek_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> 
     })
 }
 
-/// Opens a file for reading, without waiting if it is a pipe.
+/// Opens a file for reading, without blocking if it is a FIFO.
 pub(super) fn open_file(directory: impl AsFd, name: &[u8]) -> Result<File, Errno> {
     let flags =
         OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     fs::openat(directory, name, flags, Mode::empty()).map(File::from)
 }
 
-/// Gives a file or directory to the user and group with this id, if there is one.
-pub(super) fn give(file: impl AsFd, owner: Option<u32>) -> Result<(), Errno> {
+/// Changes the user and group of a file or directory to `owner`, if set.
+pub(super) fn ensure_owner(file: impl AsFd, owner: Option<u32>) -> Result<(), Errno> {
     match owner {
         Some(id) if fs::fstat(&file)?.st_uid != id => set_owner(file, id),
         _ => Ok(()),
@@ -63,7 +64,8 @@ fn set_owner(file: impl AsFd, id: u32) -> Result<(), Errno> {
     fs::fchown(file, Some(Uid::from_raw(id)), Some(Gid::from_raw(id)))
 }
 
-/// Returns the metadata of an entry of a directory, without following links; `None` if there is no such entry.
+/// Returns the metadata of an entry of a directory, without following links; `None` if there is no
+/// such entry.
 pub(super) fn stat(directory: impl AsFd, name: &[u8]) -> Result<Option<Stat>, Errno> {
     match fs::statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => Ok(None),
@@ -76,9 +78,9 @@ pub(super) fn is_file(stat: &Stat, mode: RawMode) -> bool {
     FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile && stat.st_mode & 0o7777 == mode
 }
 
-/// Returns the values by which a change of a file is detected.
+/// Returns the metadata used to detect changes to a file.
 pub(super) fn stamp(stat: &Stat) -> Stamp {
-    // The types of these fields differ between architectures.
+    // The types of these fields differ between architectures, hence the casts.
     Stamp {
         ino: stat.st_ino,
         size: stat.st_size.cast_unsigned(),
@@ -102,7 +104,8 @@ pub(super) fn create(directory: impl AsFd, name: &[u8], mode: RawMode) -> Result
     fs::openat(directory, name, flags, mode).map(File::from)
 }
 
-/// Gives a written file to its owner, restores the permission bits that the umask removed, and returns its stamp.
+/// Sets a new file's owner, restores the permission bits that the umask removed, and returns its
+/// stamp.
 pub(super) fn finish(file: &File, mode: RawMode, owner: Option<u32>) -> Result<Stamp, Errno> {
     if let Some(id) = owner {
         set_owner(file, id)?;
@@ -115,7 +118,7 @@ pub(super) fn finish(file: &File, mode: RawMode, owner: Option<u32>) -> Result<S
     Ok(stamp(&stat))
 }
 
-/// Opens a directory. Creates it if it does not exist, and replaces anything else at its place.
+/// Opens a directory, creating it if necessary and replacing any non-directory with the same name.
 pub(super) fn enter(parent: &OwnedFd, name: &[u8], trash: &mut Trash) -> Result<OwnedFd, Errno> {
     match open_directory(parent, name) {
         Err(Errno::NOENT) => {}

@@ -1,38 +1,40 @@
-//! The directory in which a peer runs a client's tests, laid out from a tree and a store of blobs.
+//! The directory in which a peer runs a client's tests, populated from a tree and a blob store.
 //!
 //! ```text
 //! DIR/root     what the tests see
-//! DIR/state    what was laid out there, with the stamps by which changes are detected
-//! DIR/size     about how many bytes that takes
+//! DIR/state    the files written there, with stamps for detecting changes
+//! DIR/size     their approximate size in bytes
 //! DIR/suspect  exists if the next update must read all files
 //! DIR/trash    what is being removed
 //! DIR/lock     held while the workspace is open
 //! ```
 //!
-//! A workspace is laid out once and then updated by differences. Unchanged files stay, files that a test changed are
-//! restored, and files that a test created are removed.
+//! A workspace is populated once and then updated incrementally. Unchanged files are kept, files
+//! that a test modified are restored, and files that a test created are removed.
 //!
-//! **Files are copies**, never hard links to blobs. Tests may write to their inputs. Through a hard link, that would
-//! change the blob behind its digest, and the same file in every other workspace. Where the file system shares blocks
-//! between files (FICLONE: Btrfs, XFS, bcachefs), a copy costs no data.
+//! **Files are copies**, never hard links to blobs. Tests may write to their inputs, which through
+//! a hard link would corrupt the blob and the same file in every other workspace. On file systems
+//! with reflinks (FICLONE: Btrfs, XFS, bcachefs), a copy takes no extra space.
 //!
-//! **Nothing outside is touched.** Tests may leave links behind. Every directory is opened from the one above it,
-//! without following links. Files are created, never opened and overwritten. No test may run in a workspace while it is
-//! updated.
+//! **Nothing outside the workspace is touched.** Tests may leave symlinks behind, so every
+//! directory is opened relative to its parent without following them, and files are always created
+//! rather than overwritten. No test may run in a workspace during an update.
 //!
-//! **A power failure** can leave a file empty behind an unchanged stamp, since nothing is synced. So the state is valid
-//! only in the boot in which it was written. After a reboot, everything is laid out again.
+//! **A power failure** can leave a file empty without changing its stamp, since nothing is synced.
+//! The state is therefore only valid until the next reboot, after which all files are written
+//! again.
 //!
-//! **A failing disk** can change a file behind its stamp at any time. Reading everything for each job would delay its
-//! first test, so that is done only for a [suspected](Workspace::suspect) workspace.
+//! **A failing disk** can corrupt a file without changing its stamp at any time. Reading every file
+//! for each job would delay its first test, so this is only done for a
+//! [suspect](Workspace::suspect) workspace.
 //!
-//! Everything here blocks and must not be called on the thread of an arbiter.
+//! Everything here blocks, so it must not be called on an arbiter thread.
 
 mod confined;
-mod laying;
 mod state;
 #[cfg(test)]
 mod tests;
+mod update;
 
 use std::fs::{self, File};
 use std::io;
@@ -41,22 +43,22 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::inputs::{Digest, Survey, SurveyError};
+use flotilla_messages::inputs::{Digest, Inventory, InventoryError};
 use flotilla_os::checksummed::{self, Magic};
 use rustix::fs::{Mode, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
 
 use self::confined::Trash;
-pub use self::laying::{Laying, Updated};
 use self::state::{FileTable, Files, boot_id, drop_damaged};
+pub use self::update::{Updated, WorkspaceUpdate};
 use crate::Findings;
 use crate::blobs::{BlobError, BlobStore};
 use crate::disk::{DirectoryLock, DiskError, LOCK, remove_file};
 
-/// Why a workspace cannot be laid out or updated. The next update repairs whatever was left incomplete.
+/// An error creating or updating a workspace. The next update repairs anything left incomplete.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkspaceError {
-    /// The system refuses an operation.
+    /// A file system operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// Another process, or another job of this process, uses the workspace.
@@ -64,36 +66,38 @@ pub enum WorkspaceError {
     Locked(PathBuf),
     /// The tree exceeds its limits or breaks its rules.
     #[error("cannot create a workspace: {0}")]
-    Tree(#[from] SurveyError),
-    /// The tree states a wrong size for a blob, and could get past the limits that way.
+    Tree(#[from] InventoryError),
+    /// The tree lists the wrong size for a blob, which could be used to bypass the limits.
     #[error(
         "cannot create a workspace: the tree lists blob {digest} with {claimed} bytes, but it has {actual}"
     )]
     Size {
         /// The blob's digest.
         digest: Digest,
-        /// The size that the tree states, in bytes.
+        /// The size listed in the tree, in bytes.
         claimed: u64,
-        /// The size that the blob has, in bytes.
+        /// The blob's actual size, in bytes.
         actual: u64,
     },
     /// The blob store reports an error.
     #[error("cannot create a workspace: {0}")]
     Blob(#[from] BlobError),
-    /// Blobs are not in the store, or are damaged there. They must be fetched before the update is tried again.
+    /// Blobs are not in the store, or are damaged there. They must be fetched before the update is
+    /// tried again.
     #[error("cannot create a workspace: {} blobs are missing", .0.len())]
     Missing(Vec<Digest>),
 }
 
-/// How many times, a millisecond apart, the clock of files is read. Its steps are 1 to 10 ms long.
+/// How many times the file system clock is polled, at 1 ms intervals. Its granularity is 1 to 10
+/// ms.
 const CLOCK_CHECKS: u32 = 50;
 /// The file that exists while a workspace is [suspected](Workspace::suspect).
 const SUSPECT: &str = "suspect";
 /// The file with the size of a workspace.
 const SIZE: &str = "size";
 const MAGIC: Magic = *b"FLSIZE\0\x01";
-/// The bytes that an entry takes on disk besides its content: half a block on average.
-const SLACK: u64 = 2048;
+/// The disk overhead per entry in bytes: half a block on average.
+const ENTRY_OVERHEAD: u64 = 2048;
 
 /// A directory for one client's tree.
 #[derive(Debug)]
@@ -113,7 +117,7 @@ impl Workspace {
     /// Opens the workspace in this directory, which is created if it does not exist.
     ///
     /// # Errors
-    /// [`WorkspaceError::Locked`] if the workspace is open already, or an error of the system.
+    /// [`WorkspaceError::Locked`] if the workspace is already open, or an I/O error.
     pub fn open(dir: impl Into<PathBuf>) -> Result<Self, WorkspaceError> {
         let path = dir.into();
         let Some(lock) = DirectoryLock::acquire(&path)? else {
@@ -143,18 +147,19 @@ impl Workspace {
         Ok(workspace)
     }
 
-    /// Sets the user and group id of everything that is laid out. Needs root. `None`: those of this process.
+    /// Sets the user and group id of all created files and directories, which requires root. `None`
+    /// uses those of this process.
     #[must_use]
     pub fn owned_by(mut self, owner: Option<u32>) -> Self {
         self.owner = owner;
         self
     }
 
-    /// Makes the next update of the workspace with this [root](Self::root) read all files instead of believing their
-    /// stamps. The workspace may be open, in any process.
+    /// Makes the next update of the workspace with this [root](Self::root) verify all files instead
+    /// of trusting their stamps. The workspace may be open in any process.
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn suspect(root: &Path) -> Result<(), WorkspaceError> {
         let path = root.with_file_name(SUSPECT);
         match File::create_new(&path) {
@@ -170,25 +175,27 @@ impl Workspace {
         &self.root_path
     }
 
-    /// Creates all directories and links of a tree, and removes what the tree does not have. The survey must not lack a
-    /// directory. No test may run in the workspace until [`finish`](Self::finish) has returned.
+    /// Starts an update: creates all directories and symlinks of `tree`, and removes entries that
+    /// are not in it. All of the tree's directories must be available. No test may run in the
+    /// workspace until [`finish`](Self::finish) has returned.
     ///
     /// # Errors
-    /// An error of the system.
-    pub fn begin(&mut self, tree: Survey) -> Result<Laying, WorkspaceError> {
-        // Tests that are not confined may have removed these directories too.
+    /// Fails on an I/O error.
+    pub fn begin(&mut self, tree: Inventory) -> Result<WorkspaceUpdate, WorkspaceError> {
+        // Unconfined tests may have removed the trash and root directories, so recreate them if
+        // necessary.
         let mut trash = self.trash()?;
         let root = confined::enter(&self.dir, b"root", &mut trash)
             .map_err(DiskError::at("open", &self.root_path))?;
-        record_size(&self.path, tree.bytes + tree.entries * SLACK);
+        record_size(&self.path, tree.bytes + tree.entries * ENTRY_OVERHEAD);
         let mark = self.path.join(SUSPECT);
         let is_suspect = mark.symlink_metadata().is_ok();
         if is_suspect && let damaged @ [first, ..] = &drop_damaged(&root, &mut self.state)[..] {
             let count = damaged.len();
             let root = self.root_path.display();
-            log::warn!("damaged files in {root} will be written again: {count}, such as {first:?}");
+            log::warn!("damaged files in {root} will be rewritten: {count}, such as {first:?}");
         }
-        let laying = Laying::begin(
+        let update = WorkspaceUpdate::begin(
             tree,
             root,
             self.root_path.clone(),
@@ -196,25 +203,27 @@ impl Workspace {
             &self.state,
             self.owner,
         )?;
-        // The damaged files are gone now. If the mark stays, the others are only read once more.
+        // The damaged files are gone now. If the marker cannot be removed, the only cost is
+        // verifying the others again.
         if is_suspect && let Err(error) = remove_file(&mark) {
             log::debug!("{error}");
         }
-        Ok(laying)
+        Ok(update)
     }
 
-    /// Writes the files that were not [taken](Laying::take) yet from the store. Tests may then run, even before
-    /// the state is [saved](Self::save).
+    /// Writes the remaining files (those not covered by [`take`](WorkspaceUpdate::take)) from the
+    /// store. Tests may then run, even before the state is [saved](Self::save).
     ///
     /// # Errors
-    /// [`WorkspaceError::Missing`] lists all blobs that the store lacks. After any error, the state records the files that are correct, for the next update.
+    /// [`WorkspaceError::Missing`] lists all blobs that the store lacks. After any error, the state
+    /// records the files that are correct, for the next update.
     pub fn finish(
         &mut self,
-        mut laying: Laying,
+        mut update: WorkspaceUpdate,
         store: &mut BlobStore,
     ) -> Result<Updated, WorkspaceError> {
-        let rest = laying.rest(store);
-        let updated = self.settle(laying)?;
+        let rest = update.rest(store);
+        let updated = self.settle(update)?;
         let missing = rest?;
         if missing.is_empty() {
             Ok(updated)
@@ -223,20 +232,22 @@ impl Workspace {
         }
     }
 
-    /// Saves the state of the workspace and empties the trash, even if files are still to be written.
+    /// Saves the state of the workspace and empties the trash, even if files are still to be
+    /// written.
     ///
     /// # Errors
-    /// An error of the system.
-    pub fn leave(&mut self, laying: Laying) -> Result<Updated, WorkspaceError> {
-        let updated = self.settle(laying);
+    /// Fails on an I/O error.
+    pub fn leave(&mut self, update: WorkspaceUpdate) -> Result<Updated, WorkspaceError> {
+        let updated = self.settle(update);
         self.save()?;
         updated
     }
 
-    /// Saves which files are correct. Without that, they are written again after the workspace was closed.
+    /// Persists the list of correct files. Otherwise, they are written again after the workspace is
+    /// reopened.
     ///
     /// # Errors
-    /// An error of the system.
+    /// Fails on an I/O error.
     pub fn save(&mut self) -> Result<(), WorkspaceError> {
         if !self.is_saved {
             let path = self.path.join("state");
@@ -248,9 +259,9 @@ impl Workspace {
         Ok(())
     }
 
-    /// Takes over the state of a laying, and empties the trash.
-    fn settle(&mut self, laying: Laying) -> Result<Updated, WorkspaceError> {
-        let (mut trash, mut state, updated) = laying.into_parts();
+    /// Adopts the state of an update, and empties the trash.
+    fn settle(&mut self, update: WorkspaceUpdate) -> Result<Updated, WorkspaceError> {
+        let (mut trash, mut state, updated) = update.into_parts();
         let removed = trash
             .empty()
             .map_err(DiskError::at("empty", &self.path.join("trash")));
@@ -275,9 +286,9 @@ impl Workspace {
             .map_err(DiskError::at("open", &self.path.join("trash")))
     }
 
-    /// Waits until the clock of files has advanced since the last file was written. Otherwise, a test that changed that
-    /// file within the same step of the clock would not change its stamp. If the clock does not advance, the last files
-    /// are dropped from the state, and the next update writes them again.
+    /// Waits until the file system clock has advanced past the last write. Otherwise, a test that
+    /// modified a file within the same clock tick would not change its stamp. If the clock does not
+    /// advance, the newest files are dropped from the state, and the next update writes them again.
     fn wait_for_clock(&self, state: &mut FileTable) {
         let kept = || state.0.values().flat_map(Files::values);
         let last = kept()
@@ -316,7 +327,8 @@ pub struct FoundWorkspace {
 }
 
 impl FoundWorkspace {
-    /// Returns the workspaces in this directory, the most recently used first. Their names begin with a client's key.
+    /// Returns the workspaces in this directory, the most recently used first. Their names begin
+    /// with a client's key.
     pub fn all(work: &Path) -> Vec<Self> {
         let workspace = |entry: fs::DirEntry| {
             entry
@@ -327,7 +339,7 @@ impl FoundWorkspace {
                 .parse::<Fingerprint>()
                 .ok()?;
             let dir = entry.path();
-            // One without a lock file is what an interrupted removal has left.
+            // A workspace without a lock file is left over from an interrupted removal.
             let used = dir
                 .join(LOCK)
                 .symlink_metadata()
@@ -337,7 +349,7 @@ impl FoundWorkspace {
                 used: used.unwrap_or(SystemTime::UNIX_EPOCH),
             })
         };
-        // There is no such directory before the first job.
+        // The directory does not exist before the first job, so errors are ignored.
         let mut found: Vec<_> = fs::read_dir(work)
             .into_iter()
             .flatten()
@@ -348,12 +360,13 @@ impl FoundWorkspace {
         found
     }
 
-    /// Returns about how many bytes its tree takes on disk; 0 if none was recorded.
+    /// Returns its approximate disk usage in bytes, or 0 if none was recorded.
     pub fn size(&self) -> u64 {
         size(&self.dir).unwrap_or(0)
     }
 
-    /// Whether a job has it open. Only for the thread that opens workspaces: it takes the lock for a moment.
+    /// Whether a job has it open. This briefly takes the lock, so only call it on the thread that
+    /// opens workspaces.
     pub fn is_open(&self) -> bool {
         DirectoryLock::is_held(&self.dir)
     }
@@ -369,7 +382,7 @@ fn size(dir: &Path) -> Option<u64> {
 
 /// Records the size of a workspace in bytes, so that cleaning need not walk it.
 fn record_size(dir: &Path, bytes: u64) {
-    // A failure only makes the choice of what to remove worse.
+    // Best-effort: a failure only makes cleaning less accurate.
     if size(dir) != Some(bytes)
         && let Err(error) = checksummed::write(&dir.join(SIZE), &MAGIC, &bytes.to_be_bytes())
     {
@@ -377,18 +390,19 @@ fn record_size(dir: &Path, bytes: u64) {
     }
 }
 
-/// Reads the files that later jobs would keep in the workspaces in `work`. Damaged ones are written again before the next
-/// job there. Takes no lock, so jobs may run meanwhile.
+/// Verifies the files that later jobs would reuse in the workspaces under `work`. Damaged files are
+/// rewritten before the next job in their workspace. This takes no lock, so jobs may run
+/// concurrently.
 ///
 /// # Errors
-/// An error of the system.
+/// Fails on an I/O error.
 pub fn verify_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
     let mut findings = Findings::default();
     let boot = boot_id();
     for FoundWorkspace { dir, .. } in FoundWorkspace::all(work) {
         let path = dir.join("root");
         let root = match confined::open_top(&path) {
-            // The next job lays it out anew.
+            // The root is missing or is not a directory. The next job recreates it.
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => continue,
             root => root.map_err(DiskError::at("open", &path))?,
         };

@@ -1,4 +1,5 @@
-//! The state file: what was laid out in a workspace. Numbers are big-endian; sizes and lengths are in bytes.
+//! The state file, which lists the files written to a workspace. Numbers are big-endian; sizes and
+//! lengths are in bytes.
 //!
 //! ```text
 //! boot id: length u16, text | directory ...
@@ -24,7 +25,8 @@ use crate::digest_of;
 
 const MAGIC: Magic = *b"FLLAID\0\x01";
 
-/// The values by which a change of a file is detected. Times are in nanoseconds since the epoch. Nobody can set ctime.
+/// The metadata used to detect changes to a file. Times are in nanoseconds since the epoch. The
+/// ctime cannot be forged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
     pub ino: u64,
@@ -33,7 +35,7 @@ pub(super) struct Stamp {
     pub ctime: i64,
 }
 
-/// A file as it was laid out.
+/// A file as it was written to the workspace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct KeptFile {
     pub digest: Digest,
@@ -60,7 +62,7 @@ impl FileTable {
 
     fn read(body: &mut &[u8], boot: &str) -> Option<Self> {
         let length = u16::from_be_bytes(array(body)?);
-        // Without a boot id, it is unknown whether this is the same boot.
+        // Without a boot id, a reboot cannot be ruled out, so the state is discarded.
         if boot.is_empty() || take(body, length.into())? != boot.as_bytes() {
             return None;
         }
@@ -95,7 +97,7 @@ impl FileTable {
         body.extend_from_slice(&(boot.len() as u16).to_be_bytes());
         body.extend_from_slice(boot.as_bytes());
         for (path, files) in &self.0 {
-            // A survey limits paths and names to far less than these lengths can express.
+            // Tree validation limits paths and names to far less than these lengths can express.
             body.extend_from_slice(&(path.len() as u16).to_be_bytes());
             body.extend_from_slice(path);
             body.extend_from_slice(&(files.len() as u32).to_be_bytes());
@@ -126,10 +128,10 @@ pub(super) fn boot_id() -> String {
         .to_owned()
 }
 
-/// Finds the files whose content has changed behind an unchanged stamp, as on a failing disk.
+/// Finds the files whose content has changed although their stamp has not, as on a failing disk.
 ///
-/// Reads all files of the state, on all cores. Drops the damaged ones from it, and returns their paths from the root.
-/// Changes nothing on disk, so tests may be running.
+/// Reads all files in the state in parallel, removes the damaged ones from the state, and returns
+/// their root-relative paths. Nothing on disk is modified, so tests may be running.
 pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf> {
     let damaged = state.0.par_iter_mut().flat_map_iter(|(path, files)| {
         let mut damaged = Vec::new();
@@ -148,7 +150,8 @@ pub(super) fn drop_damaged(root: &OwnedFd, state: &mut FileTable) -> Vec<PathBuf
     damaged.collect()
 }
 
-/// A file with another stamp does not count: a test may have changed it, and every update restores it.
+/// Whether a file is corrupt. A file whose stamp has changed does not count as corrupt: a test may
+/// have modified it, and the next update restores it anyway.
 fn is_damaged(directory: &OwnedFd, name: &[u8], kept: &KeptFile) -> bool {
     let read = || -> io::Result<_> {
         digest_of(confined::open_file(directory, name)?.take(kept.stamp.size))

@@ -4,7 +4,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::{
-    Digest, Directory, DirectoryEntry, EntryKind, FileMode, Name, Target, TreeLimits, survey,
+    Digest, Directory, DirectoryEntry, EntryKind, FileMode, Name, Target, TreeLimits,
+    take_inventory,
 };
 
 use super::*;
@@ -76,12 +77,12 @@ impl Peer {
     /// Takes the steps that a daemon takes for a tree whose blobs have all arrived.
     fn update_to(&mut self, root: Digest) -> Result<Updated, WorkspaceError> {
         let read = |digest: &Digest| self.store.read(digest).map_err(WorkspaceError::from);
-        let tree = survey(root, &TreeLimits::default(), read)?;
+        let tree = take_inventory(root, &TreeLimits::default(), read)?;
         if !tree.missing.is_empty() {
             return Err(WorkspaceError::Missing(tree.missing));
         }
-        let laying = self.workspace.begin(tree)?;
-        let updated = self.workspace.finish(laying, &mut self.store);
+        let update = self.workspace.begin(tree)?;
+        let updated = self.workspace.finish(update, &mut self.store);
         self.workspace.save()?;
         updated
     }
@@ -441,24 +442,24 @@ fn files_are_laid_out_while_their_blobs_come_and_what_came_is_known_after_a_brea
     let tree = peer.scan();
     let directories: Vec<_> = tree.directories.keys().copied().collect();
     peer.ship(&tree, directories);
-    let found = survey(tree.root, &TreeLimits::default(), |digest| {
+    let found = take_inventory(tree.root, &TreeLimits::default(), |digest| {
         peer.store.read(digest).map_err(WorkspaceError::from)
     })
     .unwrap();
     let files = peer.store.missing(found.files.keys().copied());
-    let mut laying = peer.workspace.begin(found).unwrap();
+    let mut update = peer.workspace.begin(found).unwrap();
     for pack in Packs::new(&tree, files).unwrap() {
         let pack = pack.unwrap();
         let unpacked = pack.unpack().unwrap();
         peer.store.put(Owner(0), &pack, &unpacked).unwrap();
-        laying.take(&unpacked).unwrap();
+        update.take(&unpacked).unwrap();
     }
     assert_eq!(fs::read_to_string(peer.at("test/a.js")).unwrap(), "aa");
     assert!(
         !peer.at("large").exists(),
         "what comes in pieces waits until it is whole"
     );
-    assert_eq!(peer.workspace.leave(laying).unwrap(), counts(0, 3, 11, 0));
+    assert_eq!(peer.workspace.leave(update).unwrap(), counts(0, 3, 11, 0));
     assert_eq!(peer.update(), counts(3, 1, 3 << 20, 0));
 }
 

@@ -1,4 +1,4 @@
-//! Shows tests while they run: their commands with `-v`, and with `--no-capture` what they print.
+//! Live output for running tests: their commands (`-v`) and their output (`--no-capture`).
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +21,7 @@ pub struct Commands {
 }
 
 impl Commands {
-    /// Creates a reporter that writes to `console` and gets the started tests from `cases`.
+    /// Creates a reporter that writes to `console` and looks up started tests in `cases`.
     pub fn new(console: Console, context: Context, cases: Arc<dyn Cases>) -> Self {
         Self {
             console,
@@ -44,22 +44,23 @@ impl Reporter for Commands {
     }
 }
 
-/// Passes what tests print on to this process's own streams, below a heading for each test. Nothing is changed but what
-/// GitHub Actions would obey, and the control sequences of a tree that is not trusted.
+/// Forwards test output to this process's stdout and stderr, under a heading for each test. The
+/// output is unchanged, except that GitHub Actions workflow commands are neutralised and control
+/// sequences from an untrusted tree are escaped.
 #[derive(Debug, Default)]
-pub struct PassOn {
+pub struct OutputForwarder {
     /// Whether the tests may control the terminal.
     is_trusted: bool,
-    /// Whether the last line has no end yet.
+    /// Whether the last line is still unterminated.
     in_line: AtomicBool,
-    /// Whether the test has printed control sequences: its colours must end with it.
+    /// Whether the test printed control sequences, so that colours must be reset when it finishes.
     colored: AtomicBool,
-    /// For standard output and standard error, if GitHub Actions reads them.
+    /// The filters for stdout and stderr, when running in GitHub Actions.
     github: Option<[Mutex<CommandBreaker>; 2]>,
 }
 
-impl PassOn {
-    /// Creates a viewer for the tests of a tree that `is_trusted`, or is not.
+impl OutputForwarder {
+    /// Creates a viewer. `is_trusted` is whether the tree that contains the tests is trusted.
     pub fn new(is_trusted: bool) -> Self {
         Self {
             is_trusted,
@@ -78,7 +79,8 @@ impl PassOn {
             flotilla_os::lock(stream).pass(bytes)
         });
         let bytes = broken.as_deref().unwrap_or(bytes);
-        // The reader may be gone. The run continues, as without this option.
+        // Ignore errors such as a closed pipe, so that the run continues as it would without
+        // `--no-capture`.
         let _ = match to {
             PrintedTo::Stdout => io::stdout()
                 .write_all(bytes)
@@ -94,7 +96,7 @@ impl PassOn {
     }
 }
 
-impl OutputViewer for PassOn {
+impl OutputViewer for OutputForwarder {
     fn starts(&self, test: &TestName) {
         let heading = format!("=== {test} ===");
         self.write(
@@ -121,7 +123,7 @@ impl OutputViewer for PassOn {
     }
 }
 
-/// A reporter that tells another one nothing of what tests printed.
+/// Wraps a reporter and strips test output from the events it receives.
 pub struct WithoutOutput(pub Box<dyn Reporter>);
 
 impl Reporter for WithoutOutput {

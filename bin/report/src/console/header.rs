@@ -1,4 +1,4 @@
-//! The first lines of a run: what will run, `--report` and `--warn-unused`.
+//! The header of a run: what will run, and the output of `--report` and `--warn-unused`.
 
 use flotilla_messages::{BuildHeader, Event, EventKind, Forecast, Reporter, Rounds, RunHeader};
 
@@ -6,7 +6,7 @@ use crate::text::format::clause;
 use crate::text::printable::on_one_line;
 use crate::text::stream::Console;
 
-/// The number of build options that are named without `--verbose`.
+/// The maximum number of build options listed without `--verbose`.
 const MAX_DETECTED: usize = 4;
 
 /// A reporter that prints the first lines of a run.
@@ -17,8 +17,8 @@ pub struct Header {
 }
 
 impl Header {
-    /// Creates a reporter that writes to `console`. A `quiet` one leaves out the builds, and keeps what options ask for.
-    /// One that `is_brief` has one line for each build.
+    /// Creates a reporter that writes to `console`. With `quiet`, it omits the builds but still
+    /// prints explicitly requested output. With `is_brief`, it prints one line per build.
     pub fn new(console: Console, quiet: bool, is_brief: bool) -> Self {
         Self {
             console,
@@ -41,8 +41,8 @@ impl Reporter for Header {
 fn lines(header: &RunHeader, quiet: bool, is_brief: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if !quiet {
-        for one in &header.builds {
-            lines.extend(build(one, is_brief));
+        for build_header in &header.builds {
+            lines.extend(build(build_header, is_brief));
         }
     }
     lines.extend(header.rounds.map(rounds));
@@ -63,8 +63,9 @@ pub fn overview(header: &RunHeader) -> Vec<String> {
     lines
 }
 
-/// Formats where the build was found, and then `Running tests for x64.release with out/build/d8; variants: default`. Where
-/// architecture and mode mean nothing, neither do variants, unless some were chosen.
+/// Formats where the build was found, followed by `Running tests for x64.release with out/build/d8;
+/// variants: default`. For engines without an architecture and mode, variants are only shown if
+/// some were selected.
 fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(dir) = &build.build_dir
@@ -72,7 +73,7 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     {
         let detected = match build.detected.as_slice() {
             [] => String::new(),
-            // The options that ask for the rules ask for details.
+            // `rules` is only set by options that request details, so list everything in that case.
             many if many.len() > MAX_DETECTED && build.rules.is_none() => {
                 format!(" ({} build options; -v lists them)", many.len())
             }
@@ -92,7 +93,7 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     lines
 }
 
-/// Says that a word was taken as a part of names.
+/// Formats the note that an argument was matched as a substring of test names.
 pub fn name_part(word: &str) -> String {
     format!(
         "Selected the tests whose names contain '{}'.",
@@ -100,7 +101,7 @@ pub fn name_part(word: &str) -> String {
     )
 }
 
-/// Says that the order is random, and how to repeat it.
+/// Formats the note that the order is random, and how to reproduce it.
 pub fn random_order(seed: u32) -> String {
     format!("Tests start in random order; --shuffle={seed} repeats it.")
 }
@@ -115,7 +116,7 @@ fn rounds(Rounds { count, seeds }: Rounds) -> String {
     format!("Each test runs {times}{seeds}.")
 }
 
-/// Formats the lines of `--report`: one per kind of test, ordered by the text. Kinds without a test are left out.
+/// Formats the output of `--report`: one line per non-empty category, in alphabetical order.
 fn forecast(forecast: &Forecast) -> Vec<String> {
     let kinds = [
         (forecast.fail, "are expected to fail"),

@@ -1,4 +1,4 @@
-//! `--show-known`: the known failures of a run, as blocks and ranked by their causes.
+//! `--show-known`: prints a run's known failures as blocks, and ranks their causes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -46,7 +46,7 @@ impl KnownFailures {
         self.console.line(&lines.join("\n"));
     }
 
-    /// Writes the tests of each cause to a list, and returns the lines that tell how to use those.
+    /// Writes a test list for each cause, and returns instructions for using the lists.
     fn next_steps(&self) -> Vec<String> {
         let causes = self.failed.files_by_cause();
         let (Some(place), false) = (&self.context.cause_lists, causes.is_empty()) else {
@@ -91,13 +91,15 @@ impl Reporter for KnownFailures {
     }
 }
 
-/// Returns the report of a test that has failed as expected. A file with subtests passes if its failures are known, so its
-/// report is turned into that of a failure.
+/// Returns the report if the test is a known failure. A file with subtests passes if all of its
+/// failures are known, so its report is converted into a failing one.
 fn known_failure(report: &TestReport) -> Option<TestReport> {
     if !report.as_expected || report.flaky() {
         return None;
     }
-    let subtests = report.subtests().and_then(Subtests::with_known_failures);
+    let subtests = report
+        .subtests()
+        .and_then(Subtests::with_failures_as_unexpected);
     if !report.verdict().is_failure() && subtests.is_none() {
         return None;
     }
@@ -118,8 +120,9 @@ fn known_failure(report: &TestReport) -> Option<TestReport> {
     Some(failure)
 }
 
-/// Writes the files `1.txt`, `2.txt` and so on for `--test-list`, and returns their directory. That is named after their content,
-/// so a later run never changes a list that somebody is working on.
+/// Writes `1.txt`, `2.txt` and so on for `--test-list`, and returns their directory. The directory
+/// is named after a hash of the contents, so a later run never changes a list that someone is
+/// working on.
 fn write_lists(place: &Path, causes: &[Vec<String>]) -> io::Result<PathBuf> {
     let mut texts = Vec::new();
     for files in causes {
@@ -137,7 +140,8 @@ fn write_lists(place: &Path, causes: &[Vec<String>]) -> io::Result<PathBuf> {
     Ok(dir)
 }
 
-/// Returns the line of a test list that selects exactly this test. A `#` would begin a comment there.
+/// Returns the test-list line that selects exactly this test. Escapes `#`, which would start a
+/// comment.
 fn list_line(name: &str) -> String {
     if name.contains('#') || name.trim() != name {
         quote(name).replace('#', r"\u{23}")

@@ -1,4 +1,4 @@
-//! Tests against configurations, in a run that `runner runs merge` has made of several.
+//! The matrix of tests by configuration, for a run combined from several by `runner runs merge`.
 //!
 //! ```text
 //! 3 configurations:
@@ -22,39 +22,40 @@ use crate::text::format::counted;
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
-/// The most groups that the console shows.
+/// The maximum number of groups shown on the console.
 const MAX_GROUPS: usize = 12;
-/// The most tests that it shows of each.
+/// The maximum number of tests shown per group.
 const MAX_ROWS: usize = 8;
 
 /// The verdicts of each test in each configuration.
 #[derive(Debug)]
 pub struct Matrix {
     labels: Vec<String>,
-    /// The tests by their names without a label, each with a place for every label.
+    /// One row per test, keyed by its name without the label, with one cell per label.
     rows: BTreeMap<TestName, Vec<Option<Cell>>>,
 }
 
-/// The verdict of one test in one configuration. A test that was skipped or not run has none.
+/// The verdict of one test in one configuration. A test that was skipped or did not run has no
+/// cell.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cell {
-    /// The test's number in the merged run.
+    /// The test's ID in the merged run.
     pub test: CaseId,
     verdict: &'static str,
     fails: bool,
     as_expected: bool,
 }
 
-/// What the tests of a group have in common in one configuration.
+/// A simplified verdict in one configuration. Tests with the same statuses form a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Fate {
+enum CellStatus {
     Absent,
     Passes,
     PassesUnexpectedly,
     Fails,
 }
 
-impl Fate {
+impl CellStatus {
     fn of(cell: Option<Cell>) -> Self {
         match cell {
             None => Self::Absent,
@@ -71,14 +72,15 @@ pub(crate) type Row<'a> = (&'a TestName, &'a [Option<Cell>]);
 /// The tests that fail in the same configurations.
 #[derive(Debug)]
 pub(crate) struct Group<'a> {
-    /// What they have in common, such as `2 tests fail only on macos`.
+    /// A description of the group, such as `2 tests fail only on macos`.
     pub title: String,
     /// The tests; those with unexpected verdicts first.
     pub rows: Vec<Row<'a>>,
 }
 
 impl Matrix {
-    /// Creates the matrix of a run with these [labels](crate::record::RunInfo::matrix); `None` if there are none.
+    /// Creates the matrix of a run with these [labels](crate::record::RunInfo::matrix); `None` if
+    /// there are none.
     pub fn new(labels: &[String]) -> Option<Self> {
         (!labels.is_empty()).then(|| Self {
             labels: labels.to_vec(),
@@ -86,7 +88,7 @@ impl Matrix {
         })
     }
 
-    /// Takes in the verdict that an event has, if any.
+    /// Records the event's verdict, if it has one.
     pub fn note(&mut self, event: &Event) {
         let EventKind::Finished(report) = &event.kind else {
             return;
@@ -106,14 +108,14 @@ impl Matrix {
         });
     }
 
-    /// Returns the number of a test's label, and its name without that.
+    /// Returns the index of a test's label, and its name without the label.
     fn split(&self, name: &TestName) -> Option<(usize, TestName)> {
         let detail = name.detail.as_deref()?;
         let before = |label: &String| match detail.strip_suffix(label.as_str())? {
             "" => Some(""),
             rest => rest.strip_suffix(", "),
         };
-        // One label may be the end of another.
+        // One label may be a suffix of another, so prefer the longest match.
         let (column, rest) = self
             .labels
             .iter()
@@ -127,7 +129,7 @@ impl Matrix {
         Some((column, name))
     }
 
-    /// Returns each label, fit to be shown, with the counts of its configuration.
+    /// Returns each label, sanitised for display, with the counts for its configuration.
     pub(crate) fn columns(&self) -> Vec<(String, String)> {
         let mut columns = Vec::new();
         for (column, label) in self.labels.iter().enumerate() {
@@ -137,11 +139,11 @@ impl Matrix {
                 cells().count(),
                 cells().filter(|cell| !cell.as_expected).count(),
             ) {
-                (0, _) => "no verdicts".to_owned(),
+                (0, _) => "no results".to_owned(),
                 (all, 0) => format!("{passed} of {all} pass, all as expected"),
                 (all, unexpected) => format!("{passed} of {all} pass, {unexpected} unexpected"),
             };
-            // Without this, a configuration that was interrupted would look green.
+            // Count the missing tests too, or an interrupted configuration would look green.
             let is_lacking =
                 |row: &&Vec<Option<Cell>>| row[column].is_none() && row.iter().any(Option::is_some);
             if let lacking @ 1.. = self.rows.values().filter(is_lacking).count() {
@@ -152,46 +154,50 @@ impl Matrix {
         columns
     }
 
-    /// Returns the tests that have an unexpected verdict, or that pass in one configuration and fail in another. Groups
-    /// with unexpected verdicts come first, and of those the largest.
+    /// Returns the tests that have an unexpected verdict, or that pass in one configuration and
+    /// fail in another. Groups with unexpected verdicts come first, then larger groups.
     pub(crate) fn groups(&self) -> Vec<Group<'_>> {
-        let is_unexpected = |(_, cells): &Row<'_>| cells.iter().flatten().any(|it| !it.as_expected);
-        let mut by_fates: BTreeMap<Vec<Fate>, Vec<Row<'_>>> = BTreeMap::new();
+        let is_unexpected =
+            |(_, cells): &Row<'_>| cells.iter().flatten().any(|cell| !cell.as_expected);
+        let mut by_statuses: BTreeMap<Vec<CellStatus>, Vec<Row<'_>>> = BTreeMap::new();
         for (name, cells) in &self.rows {
-            let fates: Vec<_> = cells.iter().map(|cell| Fate::of(*cell)).collect();
-            let differs = fates.contains(&Fate::Fails) && fates.contains(&Fate::Passes);
+            let statuses: Vec<_> = cells.iter().map(|cell| CellStatus::of(*cell)).collect();
+            let differs =
+                statuses.contains(&CellStatus::Fails) && statuses.contains(&CellStatus::Passes);
             if differs || is_unexpected(&(name, cells)) {
-                by_fates.entry(fates).or_default().push((name, cells));
+                by_statuses.entry(statuses).or_default().push((name, cells));
             }
         }
         let mut groups = Vec::new();
-        for (fates, mut rows) in by_fates {
+        for (statuses, mut rows) in by_statuses {
             rows.sort_by_key(|row| !is_unexpected(row));
-            let title = self.title(&fates, rows.len());
+            let title = self.title(&statuses, rows.len());
             groups.push(Group { title, rows });
         }
-        groups.sort_by_key(|it| Reverse((it.rows.first().map(is_unexpected), it.rows.len())));
+        groups.sort_by_key(|group| {
+            Reverse((group.rows.first().map(is_unexpected), group.rows.len()))
+        });
         groups
     }
 
-    /// Says where this many tests fail. `fates` has an entry for each label.
-    fn title(&self, fates: &[Fate], count: usize) -> String {
+    /// Describes where a group of `count` tests fails. `statuses` has one entry per label.
+    fn title(&self, statuses: &[CellStatus], count: usize) -> String {
         let labels_with = |wanted| {
             let labels = self
                 .labels
                 .iter()
-                .zip(fates)
-                .filter(|(_, it)| **it == wanted);
+                .zip(statuses)
+                .filter(|(_, status)| **status == wanted);
             let shown: Vec<_> = labels
                 .map(|(label, _)| untrusted_text(label, SHORT))
                 .collect();
             shown.join(", ")
         };
-        let [failing, passing, surprising, absent] = [
-            Fate::Fails,
-            Fate::Passes,
-            Fate::PassesUnexpectedly,
-            Fate::Absent,
+        let [failing, passing, unexpected_passes, absent] = [
+            CellStatus::Fails,
+            CellStatus::Passes,
+            CellStatus::PassesUnexpectedly,
+            CellStatus::Absent,
         ]
         .map(labels_with);
         let (fail, pass) = if count == 1 {
@@ -200,11 +206,11 @@ impl Matrix {
             ("fail", "pass")
         };
         let what = if failing.is_empty() {
-            format!("{pass} unexpectedly on {surprising}")
-        } else if !surprising.is_empty() {
-            format!("{pass} unexpectedly on {surprising}, and {fail} on {failing}")
+            format!("{pass} unexpectedly on {unexpected_passes}")
+        } else if !unexpected_passes.is_empty() {
+            format!("{pass} unexpectedly on {unexpected_passes}, and {fail} on {failing}")
         } else if !absent.is_empty() {
-            // Nothing was seen of the others, so "only" would say too much.
+            // The tests did not run everywhere, so "only" would be misleading.
             format!("{fail} on {failing}, and did not run on {absent}")
         } else if passing.is_empty() {
             format!("{fail} everywhere")
@@ -235,7 +241,7 @@ impl Matrix {
         }
         if let more @ 1.. = groups.len().saturating_sub(MAX_GROUPS) {
             lines.push(format!(
-                "... and {more} more groups; `runner runs report` has all"
+                "... and {more} more groups; `runner runs report` shows all"
             ));
         }
         lines.push(String::new());
@@ -246,7 +252,7 @@ impl Matrix {
 }
 
 impl Group<'_> {
-    /// Returns the title, and a table with this many columns of verdicts.
+    /// Returns the title and a table of verdicts with `columns` columns.
     fn lines(&self, columns: usize, console: &Console) -> Vec<String> {
         let shown = &self.rows[..self.rows.len().min(MAX_ROWS)];
         let cells = shown.iter().flat_map(|(_, cells)| cells.iter().flatten());
@@ -280,11 +286,11 @@ impl Group<'_> {
     }
 }
 
-/// A reporter that prints the matrix when its run ends.
+/// A reporter that prints the matrix at the end of the run.
 pub struct MatrixReporter {
     /// The verdicts so far.
     pub matrix: Matrix,
-    /// Where they are printed.
+    /// Where the matrix is printed.
     pub console: Console,
 }
 

@@ -1,8 +1,8 @@
-//! The reporters that print a run for the person who watches it.
+//! The reporters that print human-readable output to the console.
 
 pub mod blocks;
 pub mod echo;
-pub mod ending;
+pub mod footer;
 pub mod header;
 pub mod known;
 pub mod matrix;

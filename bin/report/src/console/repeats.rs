@@ -1,4 +1,4 @@
-//! `--stress` and `--random-seed-stress-count`: in how many of its runs each test failed.
+//! The summary for `--stress` and `--random-seed-stress-count`: how many times each test failed.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,23 +9,23 @@ use flotilla_suites::Repeats as Repeating;
 use crate::text::format::counted;
 use crate::text::stream::Console;
 
-/// Maximum number of tests that are named.
+/// The maximum number of tests listed.
 const MAX_TESTS: usize = 30;
-/// Maximum number of seeds named per test.
+/// The maximum number of seeds listed per test.
 const MAX_SEEDS: usize = 10;
 
 /// A reporter that counts the runs of each test, and prints the counts at the end.
 pub struct Repeats {
     console: Console,
     repeating: Repeating,
-    tests: BTreeMap<String, Counted>,
+    tests: BTreeMap<String, TestRuns>,
 }
 
 /// The runs of one test.
 #[derive(Default)]
-struct Counted {
+struct TestRuns {
     runs: u64,
-    /// The unexpected runs; `None` while all are as expected.
+    /// The runs with an unexpected outcome; `None` if there have been none so far.
     failed: Option<Failed>,
 }
 
@@ -92,7 +92,10 @@ impl Repeats {
             name: shared(),
             ..Failed::default()
         });
-        *failed.outcomes.entry(word(report.outcome)).or_default() += 1;
+        *failed
+            .outcomes
+            .entry(outcome_label(report.outcome))
+            .or_default() += 1;
         if self.repeating.has_seeds()
             && let Some(case) = &report.case
         {
@@ -100,7 +103,7 @@ impl Repeats {
         }
     }
 
-    /// Returns the lines of the summary, the tests that failed most often first.
+    /// Returns the lines of the summary, starting with the tests that have the most failures.
     fn lines(&self) -> Vec<String> {
         let mut failed: Vec<(&Failed, u64)> = self
             .tests
@@ -115,7 +118,7 @@ impl Repeats {
             .map(|(failed, runs)| failed.line(*runs))
             .collect();
         if let more @ 1.. = failed.len().saturating_sub(MAX_TESTS) {
-            lines.push(format!("  ... and {more} more; --html=FILE has all."));
+            lines.push(format!("  ... and {more} more; --html=FILE shows all"));
         }
         let clean = self.tests.len() - failed.len();
         if clean > 0 {
@@ -128,8 +131,8 @@ impl Repeats {
     }
 }
 
-/// Returns the name of an unexpected outcome in a count.
-fn word(outcome: Outcome) -> &'static str {
+/// Returns the label for an unexpected outcome.
+fn outcome_label(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Pass => "unexpected PASS",
         other => other.as_str(),

@@ -22,7 +22,7 @@ struct SlowRun {
     duration: Duration,
     /// Whether a status file marks the test SLOW.
     marked_slow: bool,
-    /// The command for pasting into a shell; `None` if the test has none.
+    /// The command, ready to paste into a shell, if the test has one.
     command: Option<Vec<u8>>,
 }
 

@@ -1,4 +1,4 @@
-//! How the tests' results changed from one run to another, for `runner diff` and the HTML report.
+//! Compares the results of two runs, for `runner diff` and the HTML report.
 
 mod results;
 
@@ -12,33 +12,35 @@ use serde::Serialize;
 use crate::text::format::sentence;
 use crate::text::printable::on_one_line;
 
-pub use results::{NamedTest, Results, ResultsError, Seen, Telling};
+pub use results::{DetailLevel, NamedTest, RecordedResult, Results, ResultsError};
 
-/// A test that is different in the two runs.
+/// A test whose result differs between the two runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ChangedTest {
     /// The test.
     #[serde(flatten)]
     pub test: NamedTest,
-    /// What it did in the earlier run: a verdict such as FAIL or XFAIL, or words.
+    /// The result in the earlier run: a verdict such as FAIL or XFAIL, or a description such as
+    /// `not run`.
     pub before: String,
-    /// What it did in the later run.
+    /// The result in the later run.
     pub now: String,
 }
 
-/// The difference between two runs, by what the tests did, whatever was expected. A test is in at most one of the lists,
-/// not counting `flaky`.
+/// The difference between two runs, based on actual outcomes rather than expectations. A test
+/// appears in at most one list, apart from `flaky`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Difference {
-    /// Tests that fail and did not fail before. An expected failure is among them only if the test passed before.
+    /// Tests that fail now but did not before. A known failure is only included if the test passed
+    /// before.
     pub newly_failing: Vec<ChangedTest>,
     /// Tests that failed and pass now.
     pub newly_passing: Vec<ChangedTest>,
-    /// Tests that do the same as before, which was unexpected and is expected now.
+    /// Tests with an unchanged outcome that was unexpected and is now expected.
     pub expected_now: Vec<ChangedTest>,
-    /// Tests that do the same as before, which was expected and is unexpected now.
+    /// Tests with an unchanged outcome that was expected and is now unexpected.
     pub not_expected_any_more: Vec<ChangedTest>,
-    /// Tests that failed unexpectedly, if the newer file does not say what they do now.
+    /// Tests that failed unexpectedly, and for which the newer file records no outcome.
     pub not_unexpected_any_more: Vec<ChangedTest>,
     /// Tests that failed and still fail, as expected or not.
     pub still_failing: Vec<ChangedTest>,
@@ -50,9 +52,10 @@ pub struct Difference {
     pub not_run_any_more: Vec<NamedTest>,
     /// Tests without a verdict in the earlier run that have one now and are not in `newly_failing`.
     pub new_tests: Vec<NamedTest>,
-    /// Whether tests could not be compared, because a run is incomplete or the runs selected different ones.
+    /// Whether some tests could not be compared, because a run is incomplete or the runs selected
+    /// different tests.
     pub is_partial: bool,
-    /// Notes on that, and on what the files do not say.
+    /// Notes on why the comparison is partial, and on what the files do not record.
     pub notes: Vec<String>,
 }
 
@@ -66,12 +69,12 @@ impl Difference {
         let tests: BTreeSet<&NamedTest> = old.tests().chain(new.tests()).collect();
         for test in tests {
             let before = old.seen(test);
-            let had_failed =
-                old.flaky.contains(test) || matches!(before, Seen::Verdict(it) if it.is_failure());
+            let had_failed = old.flaky.contains(test)
+                || matches!(before, RecordedResult::Verdict(it) if it.is_failure());
             if new.flaky_failures.contains(test) && !had_failed {
                 difference.newly_failing.push(ChangedTest {
                     test: test.clone(),
-                    before: words(&before),
+                    before: describe(&before),
                     now: "flaky".into(),
                 });
             } else {
@@ -86,8 +89,9 @@ impl Difference {
         difference
     }
 
-    /// Tests come and go with the tree, which is a difference like any other. If other options are the reason, the runs
-    /// are not comparable.
+    /// Marks the comparison as partial if the runs used different selection options and ran
+    /// different tests. Tests that were merely added to or removed from the tree are an ordinary
+    /// difference.
     fn note_selections(&mut self, old: &Results, new: &Results) {
         let (Some(before), Some(now)) = (&old.selection, &new.selection) else {
             return;
@@ -105,11 +109,11 @@ impl Difference {
         ));
     }
 
-    fn add(&mut self, test: &NamedTest, before: Seen, now: Seen) {
-        let had_verdict = matches!(before, Seen::Verdict(_));
-        let is_new = matches!(before, Seen::NotRun | Seen::Skipped(_));
+    fn add(&mut self, test: &NamedTest, before: RecordedResult, now: RecordedResult) {
+        let had_verdict = matches!(before, RecordedResult::Verdict(_));
+        let is_new = matches!(before, RecordedResult::NotRun | RecordedResult::Skipped(_));
         let list = match (&before, &now) {
-            (Seen::Verdict(before), Seen::Verdict(now)) => {
+            (RecordedResult::Verdict(before), RecordedResult::Verdict(now)) => {
                 match (before.is_failure(), now.is_failure()) {
                     (false, true) => &mut self.newly_failing,
                     (true, false) => &mut self.newly_passing,
@@ -120,21 +124,21 @@ impl Difference {
                 }
             }
             // The test did not run before, or V8's file does not list it.
-            (_, Seen::Verdict(now)) if now.is_failure() && !now.as_expected => {
+            (_, RecordedResult::Verdict(now)) if now.is_failure() && !now.as_expected => {
                 &mut self.newly_failing
             }
             (
-                Seen::Verdict(Verdict {
+                RecordedResult::Verdict(Verdict {
                     as_expected: false, ..
                 }),
-                Seen::Unlisted,
+                RecordedResult::Unlisted,
             ) => &mut self.not_unexpected_any_more,
-            (_, Seen::Skipped(_)) if had_verdict => &mut self.skipped_now,
-            (_, Seen::Verdict(_)) if is_new => {
+            (_, RecordedResult::Skipped(_)) if had_verdict => &mut self.skipped_now,
+            (_, RecordedResult::Verdict(_)) if is_new => {
                 self.new_tests.push(test.clone());
                 return;
             }
-            (_, Seen::NotRun) if had_verdict => {
+            (_, RecordedResult::NotRun) if had_verdict => {
                 self.not_run_any_more.push(test.clone());
                 return;
             }
@@ -142,12 +146,12 @@ impl Difference {
         };
         list.push(ChangedTest {
             test: test.clone(),
-            before: words(&before),
-            now: words(&now),
+            before: describe(&before),
+            now: describe(&now),
         });
     }
 
-    /// The number of tests that still fail, and were and are expected to.
+    /// Returns the number of tests that are known failures in both runs.
     fn still_failing_as_expected(&self) -> usize {
         let is_expected =
             |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
@@ -158,18 +162,18 @@ impl Difference {
     }
 }
 
-/// Describes what a test did: reads well after "it was ".
-fn words(seen: &Seen) -> String {
+/// Describes a test's result, in a form that can follow "was ".
+fn describe(seen: &RecordedResult) -> String {
     match seen {
-        Seen::Verdict(Verdict {
+        RecordedResult::Verdict(Verdict {
             outcome: Outcome::Pass,
             as_expected: true,
         }) => "PASS".into(),
-        Seen::Verdict(verdict) => verdict.as_str().into(),
+        RecordedResult::Verdict(verdict) => verdict.as_str().into(),
 
-        Seen::Unlisted => "as expected or not run".into(),
-        Seen::Skipped(rule) => format!("skipped: {rule}"),
-        Seen::NotRun => "not run".into(),
+        RecordedResult::Unlisted => "as expected or not run".into(),
+        RecordedResult::Skipped(rule) => format!("skipped: {rule}"),
+        RecordedResult::NotRun => "not run".into(),
     }
 }
 
@@ -177,7 +181,7 @@ fn words(seen: &Seen) -> String {
 fn notes(old: &Results, new: &Results) -> Vec<String> {
     let mut notes = Vec::new();
     for (which, results) in [("older", old), ("newer", new)] {
-        if results.telling == Telling::Nothing {
+        if results.detail_level == DetailLevel::Nothing {
             notes.push(format!("the {which} file does not distinguish tests that ran as expected from tests that did not run"));
         }
         if let Some(gaps) = &results.gaps {
@@ -187,17 +191,17 @@ fn notes(old: &Results, new: &Results) -> Vec<String> {
     notes
 }
 
-/// How many tests a list names that needs no action.
+/// The maximum number of tests shown in a list that needs no action.
 const MAX_NAMED: usize = 20;
 
 impl Difference {
-    /// The difference as text.
+    /// Formats the difference as text.
     pub fn text(&self) -> String {
         let mut text = String::new();
         let changed =
-            |one: &ChangedTest| format!("{}: {} (it was {})", one.test, one.now, one.before);
-        let now = |one: &ChangedTest| format!("{}: {}", one.test, one.now);
-        let before = |one: &ChangedTest| format!("{}: it was {}", one.test, one.before);
+            |entry: &ChangedTest| format!("{}: {} (was {})", entry.test, entry.now, entry.before);
+        let now = |entry: &ChangedTest| format!("{}: {}", entry.test, entry.now);
+        let before = |entry: &ChangedTest| format!("{}: was {}", entry.test, entry.before);
         section(
             &mut text,
             "newly failing",
@@ -256,7 +260,7 @@ impl Difference {
         text
     }
 
-    /// Adds the number of tests that still fail, and names those that fail in another way.
+    /// Adds the number of tests that still fail, and lists those that now fail differently.
     fn add_still_failing(&self, text: &mut String) {
         if self.still_failing.is_empty() {
             return;
@@ -283,14 +287,14 @@ impl Difference {
         for one in otherwise {
             line(
                 text,
-                &format!("  {}: {} (it was {})", one.test, one.now, one.before),
+                &format!("  {}: {} (was {})", one.test, one.now, one.before),
             );
         }
     }
 
-    /// The difference as one JSON object.
+    /// Formats the difference as one JSON object.
     pub fn json(&self) -> String {
-        // Cannot fail: strings in lists only.
+        // Cannot fail: the value contains only strings and lists.
         serde_json::to_string(self).unwrap_or_default() + "\n"
     }
 }
@@ -313,7 +317,7 @@ fn section<T: Display>(
     if count > limit {
         line(
             text,
-            &format!("  ... and {} more (--json has all)", count - limit),
+            &format!("  ... and {} more (--json shows all)", count - limit),
         );
     }
 }
@@ -330,7 +334,7 @@ mod tests {
     use super::*;
 
     /// Returns results in which each of these tests has a verdict: `a PASS`, `b XFAIL`.
-    fn results(telling: Telling, tests: &[&str]) -> Results {
+    fn results(detail_level: DetailLevel, tests: &[&str]) -> Results {
         let mut lists = std::collections::BTreeMap::<&str, Vec<&str>>::new();
         let mut unexpected = Vec::new();
         for test in tests {
@@ -346,10 +350,10 @@ mod tests {
             }
         }
         let mut file = serde_json::json!({"results": unexpected});
-        match telling {
-            Telling::Nothing => {}
+        match detail_level {
+            DetailLevel::Nothing => {}
 
-            Telling::Outcomes => {
+            DetailLevel::Outcomes => {
                 let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
                 file["verdicts"] = lists
                     .into_iter()
@@ -372,17 +376,17 @@ mod tests {
         list.iter().map(|test| test.name.as_str()).collect()
     }
 
-    /// A test that failed as expected was taken for one that passed.
+    /// Regression: a known failure was treated as a pass.
     #[test]
     fn tests_are_compared_by_what_they_did_and_not_by_what_was_expected() {
         let old = results(
-            Telling::Outcomes,
+            DetailLevel::Outcomes,
             &[
                 "a FAIL", "b XFAIL", "c PASS", "d XFAIL", "e XPASS", "f PASS",
             ],
         );
         let new = results(
-            Telling::Outcomes,
+            DetailLevel::Outcomes,
             &[
                 "a XFAIL", "b FAIL", "c XFAIL", "d PASS", "e PASS", "f XPASS",
             ],
@@ -403,9 +407,9 @@ mod tests {
 
     #[test]
     fn new_tests_count_as_failing_only_if_that_is_unexpected() {
-        let old = results(Telling::Outcomes, &["a PASS", "b FAIL", "c XFAIL"]);
+        let old = results(DetailLevel::Outcomes, &["a PASS", "b FAIL", "c XFAIL"]);
         let new = results(
-            Telling::Outcomes,
+            DetailLevel::Outcomes,
             &["b CRASH", "c XFAIL", "m FAIL", "n XFAIL", "o PASS"],
         );
         let difference = Difference::between(&old, &new);
@@ -427,9 +431,11 @@ mod tests {
     fn gaps_in_the_files_of_v8_are_not_guessed() {
         let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
         let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
-        let telling = Telling::Nothing;
-        let difference =
-            Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
+        let detail_level = DetailLevel::Nothing;
+        let difference = Difference::between(
+            &results(detail_level, &old),
+            &results(DetailLevel::Outcomes, &new),
+        );
         let before = "as expected or not run";
         assert_eq!(
             shown(&difference.newly_failing),
@@ -440,8 +446,10 @@ mod tests {
             (difference.still_failing.len(), difference.notes.len()),
             (1, 1)
         );
-        let difference =
-            Difference::between(&results(Telling::Outcomes, &old), &results(telling, &new));
+        let difference = Difference::between(
+            &results(DetailLevel::Outcomes, &old),
+            &results(detail_level, &new),
+        );
         assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
         assert_eq!(
             shown(&difference.not_unexpected_any_more),
@@ -460,7 +468,7 @@ mod tests {
                 ["PASS", "FAIL", "CRASH", "TIMEOUT", "XPASS", "XFAIL", "XFAIL (CRASH)", "XFAIL (TIMEOUT)"];
             let made = |tests: &std::collections::BTreeMap<String, usize>| {
                 let tests: Vec<String> = tests.iter().map(|(name, word)| format!("{name} {}", WORDS[*word])).collect();
-                results(Telling::Outcomes, &tests.iter().map(String::as_str).collect::<Vec<_>>())
+                results(DetailLevel::Outcomes, &tests.iter().map(String::as_str).collect::<Vec<_>>())
             };
             let old = made(&old);
             let new = made(&new);

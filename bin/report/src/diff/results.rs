@@ -1,4 +1,4 @@
-//! Reads files of results.
+//! Reads results from JSON results files and recorded runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::record::{RecordError, RunReader};
 use crate::{Context, TestNames};
 
-/// Why a file of results cannot be used.
+/// An error reading a results file.
 #[derive(Debug, thiserror::Error)]
 pub enum ResultsError {
     /// The file cannot be read.
@@ -21,7 +21,7 @@ pub enum ResultsError {
     Read {
         /// The file.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The file is not JSON, or does not hold results.
@@ -29,22 +29,22 @@ pub enum ResultsError {
     Content {
         /// The file.
         path: PathBuf,
-        /// What is wrong, with line and column.
+        /// The parse error, with its line and column.
         source: serde_json::Error,
     },
 }
 
-/// A test as a file of results names it.
+/// A test, as identified in a results file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct NamedTest {
     /// `suite/name`.
     pub name: String,
     /// The variant, and the mode if there is one: `default, strict`; empty if the file has none.
     pub variant: String,
-    /// The build, such as `x64.release`, if a file has the results of several; else empty.
+    /// The build, such as `x64.release`, if the file contains several. Otherwise empty.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub build: String,
-    /// The subtest as lists have it, if this is one; else empty.
+    /// The subtest's label as it appears in expectation lists. Empty if this is not a subtest.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub subtest: String,
 }
@@ -62,10 +62,10 @@ impl fmt::Display for NamedTest {
     }
 }
 
-/// How much a file tells of tests that were as expected.
+/// How much a file records about tests that had their expected result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Telling {
-    /// Nothing: the files of V8's own runners.
+pub enum DetailLevel {
+    /// Nothing, as in the files written by V8's upstream runners.
     Nothing,
 
     /// The outcomes.
@@ -73,13 +73,13 @@ pub enum Telling {
     Outcomes,
 }
 
-/// What a file says about a test.
+/// What a file records about a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
+pub enum RecordedResult {
     /// The test has this verdict.
     Verdict(Verdict),
 
-    /// The test was as expected or did not run.
+    /// The test had its expected result or did not run.
     Unlisted,
     /// The test was skipped, by this rule or option.
     Skipped(String),
@@ -87,26 +87,28 @@ pub enum Seen {
     NotRun,
 }
 
-/// The content of a file of results.
+/// The contents of a results file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Results {
-    /// How much the file tells.
-    pub telling: Telling,
-    /// The tests that the file names, without skipped ones.
+    /// How much the file records about expected results.
+    pub detail_level: DetailLevel,
+    /// The tests listed in the file, excluding skipped ones.
     tests: BTreeMap<NamedTest, Verdict>,
     /// Tests that failed and then passed.
     pub flaky: BTreeSet<NamedTest>,
-    /// Those of them that count as failures.
+    /// The flaky tests that count as failures.
     pub flaky_failures: BTreeSet<NamedTest>,
-    /// Skipped tests with the rule or option. Those skipped in every variant have none.
+    /// Skipped tests, with the rule or option responsible. The variant is empty for tests skipped
+    /// in every variant.
     skipped: BTreeMap<NamedTest, String>,
     /// Why the run is incomplete, if it is.
     pub gaps: Option<String>,
-    /// What chose the tests, if the file says.
+    /// The test selection, if the file records it.
     pub selection: Option<String>,
 }
 
-/// One run's results. V8's runners before 9 write a list of them, one for each architecture and mode.
+/// One run's results. V8's runners before 9 write a list of them, one for each architecture and
+/// mode.
 #[derive(Deserialize)]
 #[serde(expecting = "an object with results")]
 struct ResultsFile {
@@ -159,7 +161,7 @@ struct SkippedRecord {
     tests: TestNames,
 }
 
-/// A verdict in the words of our own reports.
+/// A verdict as spelled in Flotilla's reports.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct VerdictWord(Verdict);
 
@@ -179,7 +181,7 @@ fn outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Outcome, D::Err
 
 impl NamedTest {
     /// Returns a subtest of this test, by its label.
-    fn below(&self, subtest: String) -> Self {
+    fn subtest(&self, subtest: String) -> Self {
         Self {
             subtest,
             ..self.clone()
@@ -191,7 +193,7 @@ impl Results {
     /// Reads a file.
     ///
     /// # Errors
-    /// [`ResultsError`].
+    /// Fails if the file cannot be read or does not contain results.
     pub fn read(path: &Path) -> Result<Self, ResultsError> {
         let bytes = std::fs::read(path).map_err(|source| ResultsError::Read {
             path: path.into(),
@@ -206,7 +208,7 @@ impl Results {
     /// Reads the log of a run.
     ///
     /// # Errors
-    /// The log is damaged.
+    /// Fails if the log is corrupt.
     pub fn from_run(reader: &mut RunReader) -> Result<Self, RecordError> {
         Self::from_watched_run(reader, &mut |_| ())
     }
@@ -214,7 +216,7 @@ impl Results {
     /// Reads the log of a run, and passes each event on to `watcher`.
     ///
     /// # Errors
-    /// The log is damaged.
+    /// Fails if the log is corrupt.
     pub fn from_watched_run(
         reader: &mut RunReader,
         watcher: &mut dyn FnMut(&Event),
@@ -247,7 +249,7 @@ impl Results {
                         results.tests.insert(test(&report.name), report.verdict());
                     }
                     for result in report.subtests().iter().flat_map(|all| &all.results) {
-                        let subtest = test(&report.name).below(result.label());
+                        let subtest = test(&report.name).subtest(result.label());
                         results.tests.insert(subtest, result.verdict());
                     }
                 }
@@ -266,23 +268,23 @@ impl Results {
         Ok(results)
     }
 
-    /// Reads a file's content.
+    /// Parses the contents of a results file.
     ///
     /// # Errors
-    /// The bytes are not JSON, or do not hold results.
+    /// Fails if the bytes are not JSON or do not contain results.
     pub fn parse(bytes: &[u8]) -> Result<Self, serde_json::Error> {
         let documents: Vec<ResultsFile> = if bytes.trim_ascii_start().starts_with(b"[") {
             serde_json::from_slice(bytes)?
         } else {
             vec![serde_json::from_slice(bytes)?]
         };
-        let Some(telling) = documents.iter().map(ResultsFile::telling).min() else {
+        let Some(detail_level) = documents.iter().map(ResultsFile::detail_level).min() else {
             return Err(serde_json::Error::custom("the list of runs is empty"));
         };
 
         let several = documents.len() > 1;
         let mut results = Self {
-            telling,
+            detail_level,
             ..Self::default()
         };
         for document in documents {
@@ -298,7 +300,7 @@ impl Results {
     }
 
     fn add(&mut self, document: ResultsFile, build: &str) {
-        let is_ours = document.telling() != Telling::Nothing;
+        let is_ours = document.detail_level() != DetailLevel::Nothing;
         let test = |variant: &str, name: String| NamedTest {
             name,
             variant: variant.into(),
@@ -306,7 +308,7 @@ impl Results {
             subtest: String::new(),
         };
 
-        // The file has the unexpected results, and those of reruns; the last one counts.
+        // The file lists unexpected results and reruns. The last entry for a test wins.
         for record in document.results {
             let parts = [record.variant, record.subtest];
             let variant = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
@@ -346,8 +348,11 @@ impl Results {
         for record in document.subtests {
             let file = test(&record.variant, record.name);
             for (VerdictWord(verdict), labels) in record.verdicts {
-                self.tests
-                    .extend(labels.into_iter().map(|label| (file.below(label), verdict)));
+                self.tests.extend(
+                    labels
+                        .into_iter()
+                        .map(|label| (file.subtest(label), verdict)),
+                );
             }
         }
         for SkippedRecord { rule, tests } in document.skipped {
@@ -363,7 +368,7 @@ impl Results {
         self.selection = document.selection;
     }
 
-    /// Returns the tests that ran, as far as the file names them.
+    /// Returns the tests that the file lists as having run.
     pub fn ran(&self) -> impl Iterator<Item = &NamedTest> {
         self.tests.keys()
     }
@@ -373,38 +378,38 @@ impl Results {
         self.tests.contains_key(test)
     }
 
-    /// Returns the tests that the file names.
+    /// Returns all tests listed in the file.
     pub fn tests(&self) -> impl Iterator<Item = &NamedTest> {
         self.tests.keys().chain(self.skipped.keys())
     }
 
-    /// Returns what the file says about a test.
-    pub fn seen(&self, test: &NamedTest) -> Seen {
+    /// Returns what the file records about a test.
+    pub fn seen(&self, test: &NamedTest) -> RecordedResult {
         let in_all_variants = || NamedTest {
             variant: String::new(),
             ..test.clone()
         };
         if let Some(verdict) = self.tests.get(test) {
-            return Seen::Verdict(*verdict);
+            return RecordedResult::Verdict(*verdict);
         }
         let rule = self
             .skipped
             .get(test)
             .or_else(|| self.skipped.get(&in_all_variants()));
-        match (rule, self.telling) {
-            (Some(rule), _) => Seen::Skipped(rule.clone()),
-            (None, Telling::Nothing) => Seen::Unlisted,
-            (None, _) => Seen::NotRun,
+        match (rule, self.detail_level) {
+            (Some(rule), _) => RecordedResult::Skipped(rule.clone()),
+            (None, DetailLevel::Nothing) => RecordedResult::Unlisted,
+            (None, _) => RecordedResult::NotRun,
         }
     }
 }
 
 impl ResultsFile {
-    fn telling(&self) -> Telling {
+    fn detail_level(&self) -> DetailLevel {
         if self.verdicts.is_some() {
-            Telling::Outcomes
+            DetailLevel::Outcomes
         } else {
-            Telling::Nothing
+            DetailLevel::Nothing
         }
     }
 }
@@ -419,7 +424,7 @@ mod tests {
         Results::parse(text.as_bytes()).unwrap()
     }
 
-    /// Returns the tests with verdicts as the file tells them, in the printed form.
+    /// Returns the tests with their verdicts from the file, formatted for display.
     fn told(results: &Results) -> Vec<String> {
         let told = |(test, verdict)| format!("{test}: {verdict}");
         results.tests.iter().map(told).collect()
@@ -453,8 +458,8 @@ mod tests {
             ["s/f (default)"]
         );
         assert_eq!(
-            (results.telling, results.gaps.as_deref()),
-            (Telling::Outcomes, Some("7 not run"))
+            (results.detail_level, results.gaps.as_deref()),
+            (DetailLevel::Outcomes, Some("7 not run"))
         );
         let named = |name: &str| NamedTest {
             name: name.into(),
@@ -464,10 +469,10 @@ mod tests {
         };
         assert_eq!(
             results.seen(&named("s/d")),
-            Seen::Skipped("d*".into()),
+            RecordedResult::Skipped("d*".into()),
             "in every variant"
         );
-        assert_eq!(results.seen(&named("s/e")), Seen::NotRun);
+        assert_eq!(results.seen(&named("s/e")), RecordedResult::NotRun);
     }
 
     #[test]
@@ -490,8 +495,8 @@ mod tests {
             ["s/a (stress): PASS", "s/b (stress): TIMEOUT"]
         );
         assert_eq!(
-            (results.flaky.len(), results.telling),
-            (1, Telling::Nothing)
+            (results.flaky.len(), results.detail_level),
+            (1, DetailLevel::Nothing)
         );
         let part = |arch: &str| {
             format!(

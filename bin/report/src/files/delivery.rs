@@ -1,7 +1,8 @@
-//! What became of the reports of a run, and the reports that can be sent only once.
+//! Tracks whether a run's reports were written, and buffers those that can only be sent once.
 //!
-//! A file can be written again if the conclusion changes because another report is lost. A device, a pipe or a standard
-//! stream cannot take back what it got. So their reports are held here until the files are written.
+//! A file can be rewritten if the run's conclusion changes because another report was lost. Output
+//! to a device, a pipe or a standard stream cannot be taken back, so those reports are held here
+//! until all files are written.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -15,51 +16,52 @@ use flotilla_os::stdio::{open_pipe_if_read, write_to_pipe};
 
 use super::error::ReportError;
 
-/// How long a report waits for a process that opens its pipe for reading, once the run is over.
+/// How long to wait after the run for a process to open a report's pipe for reading.
 const READER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the reader of a pipe may leave it full.
+/// How long a pipe may stay full before its reader is considered stalled.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time between two attempts to open a pipe that has no reader.
+/// The interval between attempts to open a pipe that has no reader.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The delivery of a run's reports.
+/// The delivery state of a run's reports.
 #[derive(Debug, Default)]
 pub struct Delivery(Mutex<DeliveryState>);
 
 #[derive(Debug, Default)]
 struct DeliveryState {
-    /// The reports that were lost, each once.
+    /// The reports that could not be written, without duplicates.
     lost: Vec<Omission>,
     held: Vec<HeldReport>,
     /// The files that were replaced.
     written: Vec<PathBuf>,
-    /// Whether the results are invalid, so that no report may present them.
+    /// Whether the results are invalid, in which case no report may be written.
     is_withheld: bool,
-    /// Whether a list or expected files have taken up every unexpected result.
+    /// Whether every unexpected result was recorded in an expectation list or an expected-output
+    /// file.
     is_accepted: bool,
 }
 
-/// What takes a report only once.
+/// A destination that can only be written once.
 #[derive(Debug)]
 pub(super) enum Sink {
     /// Standard output or standard error.
     Stream(File),
     /// A device.
     Device(File),
-    /// A pipe. If it had a reader when it was checked, it stays open: otherwise the reader would take the check for the
-    /// whole report.
+    /// A pipe. If it had a reader when it was checked, it is kept open, since closing it would give
+    /// the reader an EOF.
     Pipe(Option<File>),
 }
 
-/// A [`Sink`] with its name.
+/// A [`Sink`] with its path, and whether its report has been sent.
 #[derive(Debug)]
-pub(super) struct Outlet {
+pub(super) struct OneShotTarget {
     path: PathBuf,
     sink: Sink,
     is_sent: AtomicBool,
 }
 
-impl Outlet {
+impl OneShotTarget {
     pub(super) fn new(path: &Path, sink: Sink) -> Arc<Self> {
         Arc::new(Self {
             path: path.to_owned(),
@@ -69,10 +71,10 @@ impl Outlet {
     }
 }
 
-/// The latest version of a report that is not sent yet.
+/// The latest version of a report that has not been sent yet.
 #[derive(Debug)]
 struct HeldReport {
-    outlet: Arc<Outlet>,
+    target: Arc<OneShotTarget>,
     bytes: Vec<u8>,
 }
 
@@ -81,7 +83,7 @@ impl Delivery {
         flotilla_os::lock(&self.0)
     }
 
-    /// Records that a report was not written, or not as a whole.
+    /// Records that a report was not written, or only partly.
     pub fn lose(&self, error: &ReportError) {
         let omission = error.omission();
         let lost = &mut self.state().lost;
@@ -90,13 +92,14 @@ impl Delivery {
         }
     }
 
-    /// Keeps all reports that are written at the run's end from being written. Their files are removed instead, so that those
-    /// of an earlier run are not taken for them.
+    /// Suppresses all reports that are written at the end of the run. Their files are removed
+    /// instead, so that stale reports from a previous run are not mistaken for current ones.
     pub fn withhold(&self) {
         self.state().is_withheld = true;
     }
 
-    /// Records that every unexpected result of a complete run was written to a list or to an expected file.
+    /// Records that every unexpected result of a complete run was written to an expectation list or
+    /// an expected-output file.
     pub(super) fn accept(&self) {
         self.state().is_accepted = true;
     }
@@ -110,7 +113,7 @@ impl Delivery {
         self.state().is_withheld
     }
 
-    /// Returns an omission for each report that is lost so far, in the order of the losses.
+    /// Returns an omission for each report lost so far, in order.
     pub fn lost(&self) -> Vec<Omission> {
         self.state().lost.clone()
     }
@@ -120,20 +123,22 @@ impl Delivery {
         self.state().written.push(path.to_owned());
     }
 
-    /// Returns the paths, without links, of the files that were replaced: reports, lists and expected files.
+    /// Returns the canonical paths of the replaced files: reports, expectation lists and
+    /// expected-output files.
     pub fn written(&self) -> Vec<PathBuf> {
         self.state().written.clone()
     }
 
-    /// Keeps a report in the place of its earlier version, unless that is sent already.
-    pub(super) fn hold(&self, outlet: &Arc<Outlet>, bytes: &[u8]) {
-        if outlet.is_sent.load(Ordering::Relaxed) {
+    /// Buffers a report, replacing any earlier version. Does nothing if the report was already
+    /// sent.
+    pub(super) fn hold(&self, target: &Arc<OneShotTarget>, bytes: &[u8]) {
+        if target.is_sent.load(Ordering::Relaxed) {
             return;
         }
         let held = &mut self.state().held;
-        held.retain(|report| !Arc::ptr_eq(&report.outlet, outlet));
+        held.retain(|report| !Arc::ptr_eq(&report.target, target));
         held.push(HeldReport {
-            outlet: Arc::clone(outlet),
+            target: Arc::clone(target),
             bytes: bytes.to_vec(),
         });
     }
@@ -143,40 +148,40 @@ impl Delivery {
         let held = &mut self.state().held;
         let index = held
             .iter()
-            .position(|report| is_wanted(&report.outlet.sink))?;
+            .position(|report| is_wanted(&report.target.sink))?;
         let report = held.remove(index);
-        report.outlet.is_sent.store(true, Ordering::Relaxed);
+        report.target.is_sent.store(true, Ordering::Relaxed);
         Some(report)
     }
 
-    /// Sends one report to a device. Returns false if none was held.
+    /// Sends one held report to a device. Returns whether there was a report to send.
     pub fn send_to_device(&self) -> bool {
-        self.send_at_once(|sink| matches!(sink, Sink::Device(_)))
+        self.send_blocking(|sink| matches!(sink, Sink::Device(_)))
     }
 
-    /// Sends one report to a standard stream. Returns false if none was held.
+    /// Sends one held report to a standard stream. Returns whether there was a report to send.
     pub fn send_to_stream(&self) -> bool {
-        self.send_at_once(|sink| matches!(sink, Sink::Stream(_)))
+        self.send_blocking(|sink| matches!(sink, Sink::Stream(_)))
     }
 
-    fn send_at_once(&self, is_wanted: fn(&Sink) -> bool) -> bool {
-        let Some(HeldReport { outlet, bytes }) = self.take(is_wanted) else {
+    fn send_blocking(&self, is_wanted: fn(&Sink) -> bool) -> bool {
+        let Some(HeldReport { target, bytes }) = self.take(is_wanted) else {
             return false;
         };
-        if let Sink::Stream(file) | Sink::Device(file) = &outlet.sink
+        if let Sink::Stream(file) | Sink::Device(file) = &target.sink
             && let Err(error) = (&*file).write_all(&bytes)
         {
-            self.fail(&outlet.path, error);
+            self.fail(&target.path, error);
         }
         true
     }
 
-    /// Sends the reports for pipes until `interrupted` ends. They are sent all at a time, because one reader may read
-    /// them in any order. Must be called in a tokio runtime.
+    /// Sends the reports for pipes, until `interrupted` resolves. They are sent concurrently,
+    /// because a single reader may read them in any order. Must be called within a tokio runtime.
     pub async fn send_to_pipes(&self, interrupted: impl Future<Output = ()>) {
         let mut sending = Vec::new();
         while let Some(report) = self.take(|sink| matches!(sink, Sink::Pipe(_))) {
-            let path = report.outlet.path.clone();
+            let path = report.target.path.clone();
             sending.push((path, tokio::spawn(send_to_pipe(report))));
         }
         let mut interrupted = std::pin::pin!(interrupted);
@@ -186,14 +191,14 @@ impl Delivery {
                 tokio::select! {
                     biased;
                     sent = &mut task => {
-                        self.settle(&path, sent);
+                        self.record_result(&path, sent);
                         continue;
                     }
                     () = &mut interrupted => is_interrupted = true,
                 }
             }
             if task.is_finished() {
-                self.settle(&path, task.await);
+                self.record_result(&path, task.await);
             } else {
                 task.abort();
                 let error = io::Error::other("interrupted before all reports were read");
@@ -202,13 +207,13 @@ impl Delivery {
         }
     }
 
-    fn settle(&self, path: &Path, sent: Result<io::Result<()>, tokio::task::JoinError>) {
+    fn record_result(&self, path: &Path, sent: Result<io::Result<()>, tokio::task::JoinError>) {
         if let Err(error) = sent.unwrap_or_else(|panic| Err(panic.into())) {
             self.fail(path, error);
         }
     }
 
-    /// Tells the user that a report is lost, and records that.
+    /// Reports an error for a lost report, and records the loss.
     pub(super) fn fail(&self, path: &Path, source: io::Error) {
         let error = ReportError::new(path, source);
         notice!("runner: {error}");
@@ -216,9 +221,9 @@ impl Delivery {
     }
 }
 
-async fn send_to_pipe(HeldReport { outlet, bytes }: HeldReport) -> io::Result<()> {
+async fn send_to_pipe(HeldReport { target, bytes }: HeldReport) -> io::Result<()> {
     let until = Instant::now() + READER_TIMEOUT;
-    let mut opened = match &outlet.sink {
+    let mut opened = match &target.sink {
         Sink::Pipe(Some(pipe)) => Some(pipe.try_clone()?),
         _ => None,
     };
@@ -228,7 +233,7 @@ async fn send_to_pipe(HeldReport { outlet, bytes }: HeldReport) -> io::Result<()
             None if Instant::now() >= until => return Err(no_reader()),
             None => tokio::time::sleep(POLL_INTERVAL).await,
         }
-        opened = open_pipe_if_read(&outlet.path)?;
+        opened = open_pipe_if_read(&target.path)?;
     };
     if !write_to_pipe(pipe, &bytes, STALL_TIMEOUT).await? {
         return Err(no_reader());
@@ -236,7 +241,7 @@ async fn send_to_pipe(HeldReport { outlet, bytes }: HeldReport) -> io::Result<()
     Ok(())
 }
 
-/// Opens a pipe for writing without blocking. Waits a few seconds for its reader.
+/// Opens a pipe for non-blocking writes, waiting a few seconds for a reader.
 pub(super) fn open_pipe(path: &Path) -> io::Result<File> {
     let until = Instant::now() + READER_TIMEOUT;
     while Instant::now() < until {
@@ -248,7 +253,7 @@ pub(super) fn open_pipe(path: &Path) -> io::Result<File> {
     Err(no_reader())
 }
 
-/// The error of a pipe whose reader is missing or has stalled.
+/// Returns the error for a pipe whose reader is missing or has stalled.
 pub(super) fn no_reader() -> io::Error {
     io::Error::other("no process is reading this pipe")
 }

@@ -1,58 +1,60 @@
-//! The error of all reports that go to files.
+//! The error type for reports that are written to files.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{ExitCode, Omission};
 
-/// Why a report cannot be written.
+/// An error writing a report.
 #[derive(Debug, thiserror::Error)]
 pub enum ReportError {
-    /// The system does not allow it.
+    /// An I/O error.
     #[error("cannot write {}: {source}", path.display())]
     System {
-        /// The file, as it was named.
+        /// The path as the user specified it.
         path: PathBuf,
-        /// The system's error.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Another report goes to the same file.
+    /// Two reports have the same destination.
     #[error("cannot write two reports to one file: {} and {}", first.display(), second.display())]
     Shared {
-        /// The file, as it was named for the first report ...
+        /// The path specified for the first report.
         first: PathBuf,
-        /// ... and for the second one.
+        /// The path specified for the second report.
         second: PathBuf,
     },
-    /// The file is what the text says, and no report.
+    /// The file must not be overwritten by a report. The string describes what it is.
     #[error("will not write to '{}': it is {}", .0.display(), .1)]
-    OwnFile(PathBuf, String),
-    /// The name was probably meant for something else, for this reason.
+    ProtectedFile(PathBuf, String),
+    /// The name was probably intended for something else. The string explains why.
     #[error("will not write to '{}': {}", .0.display(), .1)]
-    WrongName(PathBuf, &'static str),
-    /// The name of the file of `--write-expectations` stands for another format than that of a plain list.
+    SuspiciousName(PathBuf, &'static str),
+    /// The file name given to `--write-expectations` implies a format other than a plain list.
     #[error(
-        "--write-expectations writes a plain list, but {} would be read in another format; use a name such as known.txt",
+        "--write-expectations writes a plain list, but {} would be read in another format\nhelp: use a name such as known.txt",
         .0.display()
     )]
-    NoListName(PathBuf),
-    /// The file of `--write-expectations` is one of `--expectations`, in another form than the list that is written.
+    NotPlainListName(PathBuf),
+    /// The `--write-expectations` file is also passed to `--expectations`, which reads it in a
+    /// different format.
     #[error(
-        "cannot write a plain list to {}: --expectations would read it in another format; choose another \
+        "cannot write a plain list to {}: --expectations would read it in another format\nhelp: choose another \
          name, such as known.txt",
         .0.display()
     )]
-    OtherForm(PathBuf),
-    /// `--write-expectations` has no file, and the usual one is not among `--expectations`.
+    ConflictingFormat(PathBuf),
+    /// `--write-expectations` was given no file, and the default file is not among
+    /// `--expectations`.
     #[error(
-        "will not replace {}, which this run does not read; add it to `expectations` in runner.toml, or name a file",
+        "will not replace {}, which this run does not read\nhelp: add it to `expectations` in runner.toml, or specify a file",
         .0.display()
     )]
     UnreadList(PathBuf),
 }
 
 impl ReportError {
-    /// Creates an error from the system's error for this file or directory.
+    /// Wraps an I/O error for the given file or directory.
     pub fn new(path: &Path, source: io::Error) -> Self {
         Self::System {
             path: path.to_owned(),
@@ -60,26 +62,26 @@ impl ReportError {
         }
     }
 
-    /// Tells a mistake on the command line from a fault of the machine.
+    /// Returns the exit code, which distinguishes usage errors from I/O errors.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::System { .. } => ExitCode::Broken,
             Self::Shared { .. }
-            | Self::OwnFile(..)
-            | Self::WrongName(..)
-            | Self::NoListName(_)
-            | Self::OtherForm(_)
+            | Self::ProtectedFile(..)
+            | Self::SuspiciousName(..)
+            | Self::NotPlainListName(_)
+            | Self::ConflictingFormat(_)
             | Self::UnreadList(_) => ExitCode::Usage,
         }
     }
 
-    /// Returns what a run lacks because of this error.
+    /// Converts this error into an omission for the run's conclusion.
     pub(super) fn omission(&self) -> Omission {
         let reason = match self {
             Self::System { path, source } => {
                 format!("{} could not be written: {source}", path.display())
             }
-            refusal => refusal.to_string(),
+            other => other.to_string(),
         };
         Omission {
             reason,

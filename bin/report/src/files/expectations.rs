@@ -1,17 +1,19 @@
-//! `--write-expectations`: a plain list of the tests that did not pass, for `--expectations` of later runs.
+//! `--write-expectations`: writes a plain list of the tests that did not pass, for later runs to
+//! use with `--expectations`.
 //!
-//! If the run had the same list as its expectations, the list is updated: lines stay as they are unless an outcome was
-//! unexpected. Then a line changes only if all variants and modes that it covers ran and ended alike. Otherwise, a line for
-//! each variant is added, which overrides the other.
+//! If the run used the same list as its expectations, the list is updated in place. Only unexpected
+//! outcomes cause changes. An existing line is rewritten only if all the variants and modes it
+//! covers ran and had the same outcome. Otherwise, an overriding line is appended for each variant.
 //!
-//! A new list replaces what the file has, but loses nothing about tests that did not run to their end. A test that could
-//! not run is never written: the cause may be the machine's, and a line that skips the test would outlast it.
+//! A new list replaces the file's contents, but keeps the entries for tests that did not run to
+//! completion. A test that could not run is never listed: the machine may be at fault, and a line
+//! that skips the test would outlive the problem.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flotilla_judge::is_doubtful_end;
+use flotilla_judge::is_ambiguous_exit;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
     Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
@@ -19,7 +21,7 @@ use flotilla_messages::{
 use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
 use flotilla_suites::{DEFAULT_VARIANT, ListedEntry, ListedTest, TestPart, listed_key};
 
-use super::subtest_lines::EndedSubtests;
+use super::subtest_lines::SubtestResults;
 use super::{NextRun, ReportFile};
 use crate::results::context::Context;
 use crate::text::format::{counted, cut};
@@ -28,10 +30,10 @@ use crate::text::terminal::columns;
 /// The first line of a new list.
 const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";
 
-/// The most lines that are printed of those that a list has gained, and of those that it has lost.
+/// The maximum number of added lines, and of removed lines, that are printed.
 const MAX_CHANGES: usize = 10;
 
-/// Finds tests in the tree by their full names, with the entries of the known list that match them.
+/// Looks up tests in the tree by full name, along with their matching entries in the existing list.
 pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
 
 /// A reporter that collects outcomes and writes the list.
@@ -42,39 +44,40 @@ pub struct Expectations {
     cases: Arc<dyn Cases>,
     /// The full names of the tests that skipped themselves, or could not run.
     skipped: BTreeSet<String>,
-    tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
+    tests: BTreeMap<String, BTreeMap<TestPart, PartResult>>,
     /// The subtests of the tests that have any, by test and variant.
-    subtests: BTreeMap<String, BTreeMap<String, EndedSubtests>>,
-    /// The number of unexpected outcomes that are not written, since the list skips their tests.
+    subtests: BTreeMap<String, BTreeMap<String, SubtestResults>>,
+    /// The number of unexpected outcomes that are not written because the list skips their tests.
     skipped_by_list: Cell<u64>,
     /// The full names of the tests that could not run.
     unrun: BTreeSet<String>,
-    /// Whether later files of `--expectations` override the list, so that nothing can be promised of the next run.
+    /// Whether later `--expectations` files override this list, which makes the next run
+    /// unpredictable.
     pub is_overridden: bool,
-    /// Whether an updated list gets lines for the failures that only imported lists expect, so that it can replace
-    /// those.
+    /// Whether to copy failures that only imported lists expect into the updated list, so that it
+    /// can replace them.
     pub takes_over: bool,
-    /// The number of tests that have got such lines.
+    /// The number of tests copied from imported lists.
     taken_over: Cell<usize>,
-    /// Whether a new list keeps an old line that is also about tests of this run.
+    /// Whether a new list keeps an old line that also covers tests of this run.
     keeps_shared_line: Cell<bool>,
 }
 
-/// What the file of a list has before the run.
+/// The contents of the list file before the run.
 pub enum OldList {
-    /// The run has it as its expectations, and updates it.
+    /// The run uses the list as its expectations, and updates it.
     Updated(Vec<u8>),
-    /// The run does not read it.
+    /// The run does not read the list, and replaces it.
     Replaced {
-        /// The file's text; empty if there is no such file.
+        /// The file's contents, or an empty string if it does not exist.
         text: String,
-        /// Whether options chose some of the tests, so that it may be about others.
+        /// Whether only some tests were selected, so that the list may cover others.
         is_narrowed: bool,
     },
 }
 
 impl OldList {
-    /// Returns the list of a file with these bytes, which a run with this context replaces.
+    /// Creates [`Self::Replaced`] from the file's contents and the run's context.
     pub fn replaced(bytes: &[u8], context: &Context) -> Self {
         let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
         Self::Replaced {
@@ -90,7 +93,7 @@ impl OldList {
         }
     }
 
-    /// Whether the file is known to be a list, and not a test that was named by mistake.
+    /// Whether the file is known to be a list, rather than a test that was specified by mistake.
     pub fn is_list(&self) -> bool {
         match self {
             Self::Updated(_) => true,
@@ -99,15 +102,16 @@ impl OldList {
     }
 }
 
-/// How a test ended in one variant and mode.
+/// A test's outcomes in one variant and mode.
 #[derive(Clone, Default)]
-struct Ended {
+struct PartResult {
     outcomes: BTreeSet<Outcome>,
     is_unexpected: bool,
 }
 
 impl Expectations {
-    /// Creates a reporter that writes to `file` at the run's end. `cases` names the tests that are skipped.
+    /// Creates a reporter that writes to `file` at the end of the run. `cases` provides the skipped
+    /// tests.
     pub fn new(
         file: ReportFile,
         old: OldList,
@@ -133,7 +137,8 @@ impl Expectations {
 
     fn add(&mut self, report: &TestReport) {
         let key = key_of(&report.name);
-        // To allow an outcome that only a warm engine has had would mute a test that is sound.
+        // Don't list an outcome that only occurs in a warm engine: allowing it would mask real
+        // failures of a healthy test.
         let differs_warm = report.fails_as_flaky && report.attempts().any(TestReport::is_warm);
         let has_result = report.output.is_some() && !has_lost_subtests(report) && !differs_warm;
         if !has_result {
@@ -152,7 +157,7 @@ impl Expectations {
             variant: report.name.variant.clone(),
             strict,
         };
-        let ended = self
+        let result = self
             .tests
             .entry(key.clone())
             .or_default()
@@ -163,30 +168,31 @@ impl Expectations {
             attempts = vec![report];
         }
         attempts.retain(|attempt| attempt.output.is_some());
-        ended
+        result
             .outcomes
             .extend(attempts.iter().copied().map(outcome_once_listed));
         if report.subtests().is_none() {
-            ended.is_unexpected |= report.counts_as_failure();
+            result.is_unexpected |= report.counts_as_failure();
             return;
         }
-        // The line of a file with subtests says only how its process ends.
+        // For a file with subtests, the file's own line only describes how its process exits.
         let variants = self.subtests.entry(key).or_default();
         let subtests = variants.entry(report.name.variant.clone()).or_default();
         for attempt in attempts {
             subtests.add(attempt);
             let is_allowed =
                 |case: &TestCase| case.expectation.allows(outcome_once_listed(attempt));
-            ended.is_unexpected |= !attempt.case.as_ref().is_some_and(is_allowed);
+            result.is_unexpected |= !attempt.case.as_ref().is_some_and(is_allowed);
         }
     }
 
-    /// Returns the new content of the file; `None` if it stays as it is.
+    /// Returns the file's new contents, or `None` to leave it unchanged.
     fn text(&self, end: &RunEnd) -> Option<Vec<u8>> {
         let is_complete = end.conclusion().gaps.is_empty();
         match &self.old {
             OldList::Updated(known) => Some(self.updated(known)),
-            // A test may have ended in some variants only, and of those that were never listed nothing is known.
+            // Don't replace an existing list after an incomplete run: a test may have finished in
+            // only some variants, and nothing is known about tests that were never listed.
             OldList::Replaced { text, .. }
                 if !is_complete && text.lines().any(|line| name_in(line).is_some()) =>
             {
@@ -194,7 +200,7 @@ impl Expectations {
             }
             OldList::Replaced { text, is_narrowed } => {
                 let mut lines = self.new_list(is_complete);
-                lines.extend(self.about_others(text, *is_narrowed));
+                lines.extend(self.lines_for_other_tests(text, *is_narrowed));
                 Some((lines.join("\n") + "\n").into_bytes())
             }
         }
@@ -203,9 +209,9 @@ impl Expectations {
     /// Predicts the result of a run with the list that was written.
     fn next_run(&self, end: &RunEnd) -> NextRun {
         if self.is_overridden {
-            NextRun::Unknown("later files of --expectations override this one".into())
+            NextRun::Unknown("later --expectations files override this one".into())
         } else if self.keeps_shared_line.get() {
-            NextRun::Unknown("lines about these tests and others were kept".into())
+            NextRun::Unknown("lines that also cover other tests were kept".into())
         } else {
             NextRun::after(end, self.skipped_by_list.get() + self.unrun.len() as u64)
         }
@@ -214,7 +220,7 @@ impl Expectations {
     /// Describes what was written, and what that means for the next run.
     fn result(&self, next_run: &NextRun) -> String {
         let path = self.file.path().display();
-        let tests_with = |has: fn(&Ended) -> bool, has_below: fn(&EndedSubtests) -> bool| {
+        let tests_with = |has: fn(&PartResult) -> bool, has_below: fn(&SubtestResults) -> bool| {
             let tests = self.tests.iter().filter(|(name, parts)| {
                 let mut below = self
                     .subtests
@@ -227,10 +233,13 @@ impl Expectations {
         };
         match self.old {
             OldList::Updated(_) => {
-                let tests = tests_with(|ended| ended.is_unexpected, EndedSubtests::has_unexpected);
+                let tests = tests_with(
+                    |result| result.is_unexpected,
+                    SubtestResults::has_unexpected,
+                );
                 let taken_over = match self.taken_over.get() {
                     0 => String::new(),
-                    count => format!(", and for {} of imported lists", counted(count, "test")),
+                    count => format!(", and for {} from imported lists", counted(count, "test")),
                 };
                 format!(
                     "updated {path} for {tests} with an unexpected outcome{taken_over}; a new run {next_run}"
@@ -239,14 +248,14 @@ impl Expectations {
             OldList::Replaced { .. } => {
                 format!(
                     "wrote {} to {path}; a new run with --expectations {path} {next_run}",
-                    tests_with(Ended::is_notable, EndedSubtests::has_failures)
+                    tests_with(PartResult::is_notable, SubtestResults::has_failures)
                 )
             }
         }
     }
 
     /// Returns the lines of an old list that a complete run does not replace.
-    fn about_others(&self, old: &str, is_narrowed: bool) -> Vec<String> {
+    fn lines_for_other_tests(&self, old: &str, is_narrowed: bool) -> Vec<String> {
         let Some(mut lines) = ListLines::read(old) else {
             return Vec::new();
         };
@@ -270,25 +279,26 @@ impl Expectations {
         numbered
             .filter(|(_, number)| remaining.contains(number))
             .map(|(line, _)| line.to_owned())
-            .chain(self.about_other_modes(&mut lines))
+            .chain(self.lines_for_other_modes(&mut lines))
             .collect()
     }
 
-    /// Returns lines with what an old list says about the modes that did not run, of tests that ran in one mode.
-    fn about_other_modes(&self, old: &mut ListLines) -> Vec<String> {
-        let mut halves = BTreeSet::new();
+    /// For tests that ran in only one mode, returns lines that preserve the old list's expectations
+    /// for the other mode.
+    fn lines_for_other_modes(&self, old: &mut ListLines) -> Vec<String> {
+        let mut single_mode_tests = BTreeSet::new();
         for (name, parts) in &self.tests {
-            if is_in_one_mode(parts) && !old.words_for_both_modes(name).is_empty() {
-                halves.insert(name.clone());
+            if is_in_one_mode(parts) && !old.outcomes_for_both_modes(name).is_empty() {
+                single_mode_tests.insert(name.clone());
             }
         }
         let mut lines = Vec::new();
-        for (name, test) in (self.find)(&halves) {
+        for (name, test) in (self.find)(&single_mode_tests) {
             let parts = &self.tests[&name];
             if has_other_mode(&test, parts) {
                 let ran_strict = parts.keys().any(|part| part.strict);
                 let mode = if ran_strict { "default" } else { "strict" };
-                let words = old.words_for_both_modes(&name);
+                let words = old.outcomes_for_both_modes(&name);
                 lines.extend(
                     words
                         .iter()
@@ -303,27 +313,33 @@ impl Expectations {
         let mut lines = vec![HEADING.to_owned()];
         if !is_complete {
             lines.push(
-                "# The run ended early or left suites out, so this list may be incomplete."
+                "# The run stopped early or excluded suites, so this list may be incomplete."
                     .to_owned(),
             );
         }
-        let is_listed = |parts: &BTreeMap<TestPart, Ended>| parts.values().any(Ended::is_notable);
+        let is_listed =
+            |parts: &BTreeMap<TestPart, PartResult>| parts.values().any(PartResult::is_notable);
         let listed = || self.tests.iter().filter(|(_, parts)| is_listed(parts));
-        // A test that ran in only one mode may have another one that was not selected, about which its line must say
-        // nothing. Only the tree knows, and asking it is slow, so it is asked about these tests alone.
-        let halves = listed()
+        // A test that ran in only one mode may have another, unselected mode, which its line must
+        // not cover. Finding out requires a slow lookup in the tree, so only these tests are looked
+        // up.
+        let single_mode_tests = listed()
             .filter(|(_, parts)| is_in_one_mode(parts))
             .map(|(name, _)| name.clone());
-        let halves = (self.find)(&halves.collect());
+        let single_mode_tests = (self.find)(&single_mode_tests.collect());
         for (name, parts) in listed() {
-            let has_other = halves
+            let has_other = single_mode_tests
                 .get(name)
                 .is_some_and(|test| has_other_mode(test, parts));
-            lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
+            lines.extend(lines_of(
+                &listed_name(name, &single_mode_tests),
+                parts,
+                has_other,
+            ));
         }
         for (name, variants) in &self.subtests {
             let name = written(name);
-            let lines_of = |subtests: &EndedSubtests| subtests.new_lines(&name);
+            let lines_of = |subtests: &SubtestResults| subtests.new_lines(&name);
             let common = variants.get(DEFAULT_VARIANT).map(lines_of);
             match common.filter(|common| variants.values().all(|own| lines_of(own) == *common)) {
                 Some(common) => lines.extend(common),
@@ -337,9 +353,10 @@ impl Expectations {
         lines
     }
 
-    /// Returns the subtests of each test and variant, with the key of the test and the start of their lines. These name the
-    /// variant unless the test ran only in the default one: otherwise a failure in one variant would be excused in all.
-    fn subtests(&self) -> Vec<(&String, String, &EndedSubtests)> {
+    /// Returns the subtests of each test and variant, with the test's key and the prefix of their
+    /// lines. The prefix includes the variant unless only the default one ran. Otherwise, a failure
+    /// in one variant would be allowed in all.
+    fn subtests(&self) -> Vec<(&String, String, &SubtestResults)> {
         let mut all = Vec::new();
         for (name, variants) in &self.subtests {
             for (variant, subtests) in variants {
@@ -353,10 +370,10 @@ impl Expectations {
         all
     }
 
-    /// Returns the known list with what was unexpected.
+    /// Returns the existing list, updated with the unexpected results.
     fn updated(&self, known: &[u8]) -> Vec<u8> {
         let may_change =
-            |ended: &Ended| ended.is_unexpected || self.takes_over && ended.is_notable();
+            |result: &PartResult| result.is_unexpected || self.takes_over && result.is_notable();
         let changed = self
             .tests
             .iter()
@@ -366,7 +383,7 @@ impl Expectations {
             .split(|byte| *byte == b'\n')
             .map(<[u8]>::to_vec)
             .collect();
-        // After the last line's end comes nothing.
+        // Drop the empty piece after the final newline.
         lines.pop_if(|last| last.is_empty());
         let mut added = Vec::new();
         for (name, parts) in changed {
@@ -374,25 +391,26 @@ impl Expectations {
             let mut parts = parts.clone();
             added.extend(self.take_over(&listed, &mut parts));
             let mut new = Vec::new();
-            for (part, ended) in parts.iter().filter(|(_, ended)| ended.is_unexpected) {
+            for (part, result) in parts.iter().filter(|(_, result)| result.is_unexpected) {
                 let covering: Vec<&ListedEntry> = listed
                     .entries
                     .iter()
                     .filter(|entry| entry.parts.contains(part))
                     .collect();
-                // --run-skipped has run it. The list goes on to skip it.
+                // The test only ran because of --run-skipped. The list continues to skip it.
                 if covering.iter().any(|entry| entry.skips) {
                     self.skipped_by_list.update(|count| count + 1);
                     continue;
                 }
-                // An existing line is rewritten only if that says nothing wrong about other runs. That holds for a line that
-                // names this very test and variant. It also holds for the only line that covers the test, if it names the test
-                // (not a pattern) and all variants that it covers ended alike.
+                // Only rewrite an existing line if that cannot misstate other runs. This is safe
+                // for a line that specifies exactly this test and variant. It is also safe for the
+                // only line that covers the test, if it specifies the test (not a pattern) and all
+                // the variants it covers had the same outcome.
                 let own = covering
                     .iter()
                     .find(|entry| entry.names_test && entry.names_variant);
                 let only = match covering[..] {
-                    [entry] if entry.names_test && all_ended(&parts, &entry.parts, ended) => {
+                    [entry] if entry.names_test && all_match(&parts, &entry.parts, result) => {
                         Some(entry)
                     }
                     _ => None,
@@ -403,29 +421,28 @@ impl Expectations {
                         .checked_sub(1)
                         .and_then(|index| lines.get_mut(index))
                     && let Ok(text) = std::str::from_utf8(line)
-                    // The list may have changed since the tree has read it.
+                    // Check the line's text, since the list may have changed since it was loaded.
                     && text.contains(&entry.text)
-                    && let Some(text) = with_new_outcomes(text, &ended.words())
+                    && let Some(text) = with_new_outcomes(text, &result.outcomes_text())
                 {
                     *line = text.into_bytes();
                 } else {
-                    new.push((part, ended));
+                    new.push((part, result));
                 }
             }
             let name = listed_name(name, &found);
-            // A test that the list does not know yet gets one line if all its variants ended alike. Otherwise each variant
-            // gets a line at the end of the list, where it overrides the earlier ones.
+            // A test that is not listed yet needs only one line if all its variants had the same
+            // outcome. Otherwise, append a line for each variant, which overrides the earlier ones.
             match new[..] {
                 [(_, first), ..]
-                    if listed.entries.is_empty() && all_ended(&parts, &listed.parts, first) =>
+                    if listed.entries.is_empty() && all_match(&parts, &listed.parts, first) =>
                 {
-                    added.push(format!("{name} {}", first.words()));
+                    added.push(format!("{name} {}", first.outcomes_text()));
                 }
                 _ => {
-                    added.extend(
-                        new.iter()
-                            .map(|(part, ended)| format!("{name} ({part}) {}", ended.words())),
-                    );
+                    added.extend(new.iter().map(|(part, result)| {
+                        format!("{name} ({part}) {}", result.outcomes_text())
+                    }));
                 }
             }
         }
@@ -438,9 +455,13 @@ impl Expectations {
         text
     }
 
-    /// Returns the lines for those parts of a test whose outcomes only an imported list decides, if the list takes those
-    /// over. They are removed from `parts`.
-    fn take_over(&self, listed: &ListedTest, parts: &mut BTreeMap<TestPart, Ended>) -> Vec<String> {
+    /// If `takes_over` is set, returns lines for the parts of a test that only an imported list
+    /// covers, and removes those from `parts`.
+    fn take_over(
+        &self,
+        listed: &ListedTest,
+        parts: &mut BTreeMap<TestPart, PartResult>,
+    ) -> Vec<String> {
         if !self.takes_over || !listed.is_imported {
             return Vec::new();
         }
@@ -458,13 +479,14 @@ impl Expectations {
         lines
     }
 
-    /// Returns the lines of the known list, with the subtests that were not as expected.
+    /// Returns the lines of the existing list, updated with the unexpected subtest results.
     fn with_subtests_updated(&self, lines: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let mut lines: Vec<Option<Vec<u8>>> = lines.into_iter().map(Some).collect();
         let mut changed = self.subtests();
         changed.retain(|(.., subtests)| subtests.may_change_lines());
         let found = (self.find)(&changed.iter().map(|&(name, ..)| name.clone()).collect());
-        // New lines follow the last one about their file, so that they override all earlier ones and stay together.
+        // Insert new lines after the last line for the same file, so that they override earlier
+        // ones and stay together.
         let mut after: BTreeMap<usize, Vec<String>> = BTreeMap::new();
         for (name, written, subtests) in changed {
             let numbers = found.get(name).map_or(&[][..], |test| &test.subtest_lines);
@@ -483,7 +505,7 @@ impl Expectations {
     }
 }
 
-/// Returns the first lines that a list has lost and gained, each after a line break.
+/// Formats the first lines removed from and added to a list, each preceded by a newline.
 fn changes(old: &[u8], new: &[u8]) -> String {
     let [old, new] = [old, new].map(String::from_utf8_lossy);
     let mut text = String::new();
@@ -506,7 +528,7 @@ fn changes(old: &[u8], new: &[u8]) -> String {
     text
 }
 
-/// Whether a file has failed because it has too many subtests. No line could excuse that.
+/// Whether a file failed because it has too many subtests, which no list entry can allow.
 fn has_lost_subtests(report: &TestReport) -> bool {
     report
         .case
@@ -523,7 +545,7 @@ fn outcome_once_listed(attempt: &TestReport) -> Outcome {
     }
     match (&attempt.case, &attempt.output) {
         (Some(case), Some(output))
-            if attempt.outcome == Outcome::Fail && is_doubtful_end(&case.judge, output.exit) =>
+            if attempt.outcome == Outcome::Fail && is_ambiguous_exit(&case.judge, output.exit) =>
         {
             Outcome::Crash
         }
@@ -531,11 +553,12 @@ fn outcome_once_listed(attempt: &TestReport) -> Outcome {
     }
 }
 
-/// Returns how a list names the test with this key.
+/// Returns the name under which the test with this key is listed.
 fn listed_name(key: &str, found: &BTreeMap<String, ListedTest>) -> String {
     match (found.get(key), key.strip_suffix(".mjs")) {
         (Some(test), _) => test.name.clone(),
-        // A replay has no tree. In quotes, the extension would be part of the name.
+        // A replay has no tree in which to look up the test. Write the key unquoted, because
+        // quoting would make the extension part of the name.
         (None, Some(stem)) if written(stem) == stem => key.to_owned(),
         (None, _) => written(key).into_owned(),
     }
@@ -545,50 +568,59 @@ fn key_of(name: &TestName) -> String {
     listed_key(&name.path(), name.detail.as_deref())
 }
 
-/// Returns whether a test ran in all of these variants and modes, and ended in each as in this one.
-fn all_ended(ran: &BTreeMap<TestPart, Ended>, parts: &BTreeSet<TestPart>, like: &Ended) -> bool {
+/// Returns whether a test ran in all of `parts`, with the same outcomes as `like`.
+fn all_match(
+    ran: &BTreeMap<TestPart, PartResult>,
+    parts: &BTreeSet<TestPart>,
+    like: &PartResult,
+) -> bool {
     let is_alike = |part| {
         ran.get(part)
-            .is_some_and(|ended: &Ended| ended.words() == like.words())
+            .is_some_and(|result: &PartResult| result.outcomes_text() == like.outcomes_text())
     };
     !parts.is_empty() && parts.iter().all(is_alike)
 }
 
-fn is_in_one_mode(ran: &BTreeMap<TestPart, Ended>) -> bool {
+fn is_in_one_mode(ran: &BTreeMap<TestPart, PartResult>) -> bool {
     ran.keys().all(|part| part.strict) || ran.keys().all(|part| !part.strict)
 }
 
 /// Returns whether a test has a mode in which it has not run.
-fn has_other_mode(test: &ListedTest, ran: &BTreeMap<TestPart, Ended>) -> bool {
+fn has_other_mode(test: &ListedTest, ran: &BTreeMap<TestPart, PartResult>) -> bool {
     let ran_in = |strict: bool| ran.keys().any(|part| part.strict == strict);
     test.parts.iter().any(|part| !ran_in(part.strict))
 }
 
-/// Returns the lines of a test in a new list: one for each mode if the modes differ, or if only one of them ran. Likewise for
-/// variants, unless all have ended like the default one: a common line would excuse a failure in a variant that passes.
-fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool) -> Vec<String> {
-    let is_like_default = |(part, ended): (&TestPart, &Ended)| {
+/// Returns a test's lines in a new list. Each mode has its own line if the modes differ or only one
+/// ran. Each variant has its own line unless all match the default one, since a shared line would
+/// allow a failure in a variant that passes.
+fn lines_of(
+    name: &str,
+    parts: &BTreeMap<TestPart, PartResult>,
+    has_other_mode: bool,
+) -> Vec<String> {
+    let is_like_default = |(part, result): (&TestPart, &PartResult)| {
         let default = TestPart {
             variant: DEFAULT_VARIANT.into(),
             strict: part.strict,
         };
         let default = parts.get(&default);
-        default.is_some_and(|default| default.outcomes == ended.outcomes)
+        default.is_some_and(|default| default.outcomes == result.outcomes)
     };
     if !parts.iter().all(is_like_default) {
-        let listed = parts.iter().filter(|(_, ended)| ended.is_notable());
+        let listed = parts.iter().filter(|(_, result)| result.is_notable());
         return listed
-            .map(|(part, ended)| format!("{name} ({part}) {}", ended.words()))
+            .map(|(part, result)| format!("{name} ({part}) {}", result.outcomes_text()))
             .collect();
     }
     let of_mode = |strict: Option<bool>| {
-        let mut all = Ended::default();
-        for (_, ended) in parts
+        let mut all = PartResult::default();
+        for (_, result) in parts
             .iter()
             .filter(|(part, _)| strict.is_none_or(|strict| strict == part.strict))
         {
-            all.outcomes.extend(&ended.outcomes);
-            all.is_unexpected |= ended.is_unexpected;
+            all.outcomes.extend(&result.outcomes);
+            all.is_unexpected |= result.is_unexpected;
         }
         all
     };
@@ -597,21 +629,21 @@ fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool)
         (" strict", of_mode(Some(true))),
     ];
     let [(_, sloppy), (_, strict)] = &modes;
-    let ran = |ended: &Ended| !ended.outcomes.is_empty();
-    let differ = ran(sloppy) && ran(strict) && sloppy.words() != strict.words();
+    let ran = |result: &PartResult| !result.outcomes.is_empty();
+    let differ = ran(sloppy) && ran(strict) && sloppy.outcomes_text() != strict.outcomes_text();
     let listed = if differ || has_other_mode {
         Vec::from(modes)
     } else {
         vec![("", of_mode(None))]
     };
-    let listed = listed.into_iter().filter(|(_, ended)| ended.is_notable());
+    let listed = listed.into_iter().filter(|(_, result)| result.is_notable());
     listed
-        .map(|(mode, ended)| format!("{name}{mode} {}", ended.words()))
+        .map(|(mode, result)| format!("{name}{mode} {}", result.outcomes_text()))
         .collect()
 }
 
-impl Ended {
-    /// True unless it only passed, as expected.
+impl PartResult {
+    /// Whether any outcome was unexpected or was not a pass.
     fn is_notable(&self) -> bool {
         self.is_unexpected
             || self
@@ -620,8 +652,8 @@ impl Ended {
                 .any(|outcome| *outcome != Outcome::Pass)
     }
 
-    /// Returns the outcomes as a list has them.
-    fn words(&self) -> String {
+    /// Formats the outcomes as they appear in a list.
+    fn outcomes_text(&self) -> String {
         self.outcomes
             .iter()
             .map(|outcome| outcome.as_str())
@@ -647,8 +679,8 @@ impl Reporter for Expectations {
                     Err(error) => notice!("runner: {error}"),
                 },
                 None => notice!(
-                    "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
-                     with what has run, name it with --expectations too"
+                    "runner: the run is incomplete, so the --write-expectations list was not changed\nhelp: to update it \
+                     with the tests that ran, also pass it to --expectations"
                 ),
             },
             _ => {}

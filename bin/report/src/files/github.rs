@@ -18,23 +18,23 @@ use crate::text::format::sentence;
 use crate::text::printable::printable;
 use crate::text::stream::Console;
 
-/// The number of annotations of errors that GitHub shows for each step.
+/// The number of error annotations that GitHub shows per step.
 const MAX_ANNOTATIONS: usize = 10;
-/// The number of flaky tests that the summary names.
+/// The maximum number of flaky tests listed in the summary.
 const MAX_FLAKY: usize = 20;
-/// The maximum size of the summary in bytes. GitHub takes 1 MiB from each step.
+/// The maximum size of the summary in bytes. GitHub accepts 1 MiB per step.
 const MAX_SUMMARY: usize = 100_000;
 
-/// What GitHub tells the steps of a job.
+/// The environment that GitHub provides to a job's steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GithubStep {
     /// The file to which the summary is appended (`GITHUB_STEP_SUMMARY`).
     pub summary: Option<PathBuf>,
-    /// The directory of the repository (`GITHUB_WORKSPACE`). Annotations name files relative to it.
+    /// The repository's directory (`GITHUB_WORKSPACE`). Paths in annotations are relative to it.
     pub workspace: Option<PathBuf>,
 }
 
-/// A reporter that prints annotations and writes the summary at the run's end.
+/// A reporter that prints annotations and writes the summary at the end of the run.
 pub struct Github {
     console: Console,
     context: Context,
@@ -46,7 +46,8 @@ pub struct Github {
 }
 
 impl Github {
-    /// Creates a reporter that prints annotations on `console`. The summary counts as one of the run's reports in `files`.
+    /// Creates a reporter that prints annotations to `console`. The summary is tracked in `files`
+    /// as one of the run's reports.
     pub fn new(console: Console, context: Context, step: GithubStep, files: &ReportFiles) -> Self {
         Self {
             console,
@@ -58,25 +59,28 @@ impl Github {
         }
     }
 
-    /// Formats `::error file=test/a.js,line=3,title=s/a (default)::FAIL: ended with exit code 1`.
+    /// Formats `::error file=test/a.js,line=3,title=s/a (default)::FAIL: exited with code 1`.
     fn annotation(&self, report: &TestReport) -> String {
         let mut properties = Vec::new();
         if let Some(SourcePlace { file, line }) = SourcePlace::find(report) {
             let path = self.in_workspace(self.context.root.join(file));
             let path = path.to_slashed().unwrap_or_else(|| path.to_string_lossy());
-            properties.push(format!("file={}", property(&path)));
+            properties.push(format!("file={}", escape_property(&path)));
             properties.extend(line.map(|line| format!("line={line}")));
         }
-        properties.push(format!("title={}", property(&report.name.to_string())));
+        properties.push(format!(
+            "title={}",
+            escape_property(&report.name.to_string())
+        ));
         format!(
             "::error {}::{}",
             properties.join(","),
-            data(&failure::summary(report))
+            escape_message(&failure::summary(report))
         )
     }
 
-    /// Returns a path relative to the workspace, if it lies there. The root has all links followed, which GitHub's
-    /// variable may not have.
+    /// Makes a path relative to the workspace, if it is inside it. The root is canonical, but
+    /// GitHub's variable may contain symlinks.
     fn in_workspace(&self, path: PathBuf) -> PathBuf {
         let Some(workspace) = &self.step.workspace else {
             return path;
@@ -92,7 +96,8 @@ impl Github {
     }
 
     fn end(&mut self, end: &RunEnd) {
-        // Failed tests have annotations of their own. Without this one, a step would fail for no visible reason.
+        // Failed tests have their own annotations. Add one for any other reason why the run did not
+        // pass, or the step would fail for no visible reason.
         let conclusion = end.conclusion();
         let is_explained =
             conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
@@ -103,13 +108,13 @@ impl Github {
                 "error"
             };
             let title = conclusion.headline();
-            let text = data(&conclusion.reasons());
+            let text = escape_message(&conclusion.reasons());
             self.console
                 .command(&format!("::{level} title={title}::{text}"));
         }
         let most = MAX_ANNOTATIONS - usize::from(!is_explained);
         if self.failed.count() > most {
-            // The last one stands for all others.
+            // Use the last annotation to summarise the rest.
             self.annotations.truncate(most - 1);
             let more = self.failed.count() - self.annotations.len();
             self.annotations.push(format!(
@@ -148,15 +153,15 @@ impl Reporter for Github {
 }
 
 /// Escapes the message of a workflow command.
-fn data(text: &str) -> String {
+fn escape_message(text: &str) -> String {
     text.replace('%', "%25")
         .replace('\r', "%0D")
         .replace('\n', "%0A")
 }
 
 /// Escapes the value of a property.
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
+fn escape_property(text: &str) -> String {
+    escape_message(text).replace(':', "%3A").replace(',', "%2C")
 }
 
 /// Returns the summary: the counts, the conclusion, and a table of failures up to a limit.
@@ -219,7 +224,7 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     text
 }
 
-/// Returns text that Markdown shows as it is, on one line.
+/// Escapes text for Markdown and puts it on one line.
 fn code(text: &str, monospaced: bool) -> String {
     let mut escaped = String::with_capacity(text.len());
     for char in printable(text.as_bytes(), false).chars() {
@@ -240,23 +245,25 @@ fn code(text: &str, monospaced: bool) -> String {
     }
 }
 
-/// A place in the source of a test.
+/// A location in a test's source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SourcePlace {
     /// The file, relative to the root.
     pub file: String,
-    /// The line, from 1, if the output names one.
+    /// The 1-based line number, if the output includes one.
     pub line: Option<usize>,
 }
 
 impl SourcePlace {
-    /// Returns the place at which a test failed; `None` if the test has no file.
+    /// Returns the location at which a test failed, or `None` if the test has no file.
     pub fn find(report: &TestReport) -> Option<Self> {
         let Some(case) = &report.case else {
-            // The test's file cannot be read or is invalid.
+            // There is no case because the test's file is unreadable or invalid, so take the
+            // location from the error message.
             return Self::named_in(report.why.as_deref()?, &report.name.name);
         };
-        // The reason of a timeout or an unexpected pass has no place, but the output may name one.
+        // The reason for a timeout or an unexpected pass has no location, but the output may
+        // include one.
         let in_output = || {
             let output = report.output.as_ref()?;
             own_line(case, &output.stderr.bytes).or_else(|| own_line(case, &output.stdout.bytes))
@@ -274,7 +281,8 @@ impl SourcePlace {
         })
     }
 
-    /// Returns the place of this test that a message names: `test/d/a.js:3: ...`, `cannot read test/d/a.js: ...`.
+    /// Extracts this test's location from a message such as `test/d/a.js:3: ...` or `cannot read
+    /// test/d/a.js: ...`.
     fn named_in(message: &str, name: &str) -> Option<Self> {
         message.match_indices(name).find_map(|(at, _)| {
             let start = message[..at]
@@ -290,7 +298,7 @@ impl SourcePlace {
     }
 }
 
-/// Returns the number of a line, such as 3 from `:3: error`.
+/// Parses a line number, such as 3 from `:3: error`.
 fn number(text: &str) -> Option<usize> {
     let digits = text.strip_prefix(':')?;
     let end = digits
@@ -305,8 +313,8 @@ mod tests {
 
     #[test]
     fn a_message_cannot_end_a_command_or_begin_another() {
-        assert_eq!(data("50%\r\n::error::x"), "50%25%0D%0A::error::x");
-        assert_eq!(property("a:b,c%"), "a%3Ab%2Cc%25");
+        assert_eq!(escape_message("50%\r\n::error::x"), "50%25%0D%0A::error::x");
+        assert_eq!(escape_property("a:b,c%"), "a%3Ab%2Cc%25");
     }
 
     #[test]

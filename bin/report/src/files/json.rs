@@ -1,8 +1,9 @@
-//! `--json-report`: the file of V8 13.8, an object with the runs that failed, the slowest and the largest ones
-//! (testproc/util.py: `base_test_record`; testproc/indicators.py: `JsonTestProgressIndicator`).
+//! `--json-report`: V8 13.8's results format, an object with the failed, slowest and most
+//! memory-hungry runs (testproc/util.py: `base_test_record`; testproc/indicators.py:
+//! `JsonTestProgressIndicator`).
 //!
-//! Programs that read the files of older versions of V8 find the fields that they need. Fields of our own tell what V8's
-//! leave out.
+//! The output remains compatible with tools written for older V8 versions. Additional fields record
+//! what V8 omits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,8 +19,9 @@ use crate::results::context::Context;
 use crate::results::slowest::{Top, memory};
 use crate::text::format::clause;
 
-/// Number of the largest runs that are kept (V8 13.8 indicators.py: TRACK_N_HEAVY_TESTS).
-const LARGEST: usize = 20;
+/// The number of runs that are kept for each measure of memory use (V8 13.8 indicators.py:
+/// TRACK_N_HEAVY_TESTS).
+const MAX_MEMORY_RECORDS: usize = 20;
 
 /// A reporter that collects and writes the results.
 pub struct Json {
@@ -28,8 +30,8 @@ pub struct Json {
     cases: Arc<dyn Cases>,
     results: Vec<Record>,
     refuted: Vec<Record>,
-    resident: Top<Record>,
-    addresses: Top<Record>,
+    largest_rss: Top<Record>,
+    largest_vms: Top<Record>,
     slowest: Top<Record>,
     verdicts: BTreeMap<Verdict, TestNames>,
     /// The tests that skipped themselves, by reason.
@@ -39,7 +41,7 @@ pub struct Json {
     changed: BTreeMap<String, TestNames>,
     shortcuts: BTreeMap<&'static str, TestNames>,
     durations: f64,
-    /// Number of runs, which `test_total` contains as in V8.
+    /// The number of attempts, which is reported as `test_total`, as in V8.
     tests: u64,
 }
 
@@ -79,7 +81,7 @@ struct Document<'a> {
     test_total: u64,
     // V8 does not have the fields below; its readers ignore them.
     conclusion: Conclusion,
-    /// What chose the tests, for `runner diff`.
+    /// The test selection, for `runner diff`.
     selection: String,
     counts: JsonCounts,
     /// Why the run ended early; `None` if it did not.
@@ -88,7 +90,7 @@ struct Document<'a> {
     verdicts: BTreeMap<&'static str, &'a TestNames>,
     /// The tests that were skipped, or skipped themselves.
     skipped: Vec<SkippedBy>,
-    /// The attempts on peers that failed or were skipped, although their tests did neither here.
+    /// Attempts that failed or were skipped on a peer, but not locally.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     refuted: &'a [Record],
     /// The subtests of the tests that have any.
@@ -97,7 +99,7 @@ struct Document<'a> {
     /// The tests that left processes behind.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     left_behind: &'a [Leak],
-    /// The tests that rest on changed files, by the note that says so.
+    /// The tests whose input files changed, keyed by the note that describes the change.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     changed_inputs: &'a BTreeMap<String, TestNames>,
     /// The tests whose result is `cached`, and those whose result is `warm`.
@@ -136,11 +138,11 @@ pub struct JsonCounts {
     timed_out: u64,
     passed_unexpectedly: u64,
     flaky: u64,
-    failed_as_expected: u64,
+    known_failures: u64,
     skipped: u64,
-    /// Tests that left processes behind, which are counted by their verdicts as well.
+    /// Tests that leaked processes. These are also counted under their verdicts.
     leaked: u64,
-    /// The tests of `passed` whose result is from the action cache of `--remote`.
+    /// The passed tests whose result came from the action cache of `--remote`.
     cached: u64,
     /// The passes and known failures whose result is from a warm engine.
     warm: u64,
@@ -165,7 +167,7 @@ impl From<&Summary> for JsonCounts {
             timed_out: counts.timed_out,
             passed_unexpectedly: counts.passed_unexpectedly,
             flaky: counts.flaky,
-            failed_as_expected: counts.failed_as_expected,
+            known_failures: counts.known_failures,
             skipped: *skipped,
             leaked: counts.leaked,
             cached: counts.cached,
@@ -202,7 +204,7 @@ impl SkippedBy {
     }
 }
 
-/// Groups skipped tests by their reason. `groups` has those that skipped themselves.
+/// Groups skipped tests by reason. `groups` contains the tests that skipped themselves.
 fn skipped(cases: &dyn Cases, mut groups: BTreeMap<Skip, TestNames>) -> Vec<SkippedBy> {
     for SkippedTest { name, skip, .. } in cases.skipped_tests() {
         groups
@@ -220,8 +222,8 @@ fn skipped(cases: &dyn Cases, mut groups: BTreeMap<Skip, TestNames>) -> Vec<Skip
 }
 
 impl Json {
-    /// Creates a reporter that writes to `file` at the run's end, with the `cutoff` slowest tests in it. `cases` names
-    /// the tests that did not run.
+    /// Creates a reporter that writes to `file` at the end of the run, including the `cutoff`
+    /// slowest tests. `cases` provides the tests that did not run.
     pub fn new(file: ReportFile, context: Context, cases: Arc<dyn Cases>, cutoff: usize) -> Self {
         Self {
             file,
@@ -230,8 +232,8 @@ impl Json {
             results: Vec::new(),
             refuted: Vec::new(),
             subtests: Vec::new(),
-            resident: Top::resident(LARGEST, Record::top),
-            addresses: Top::addresses(LARGEST, Record::top),
+            largest_rss: Top::largest_rss(MAX_MEMORY_RECORDS, Record::top),
+            largest_vms: Top::largest_vms(MAX_MEMORY_RECORDS, Record::top),
             slowest: Top::slowest(cutoff, Record::top),
             verdicts: BTreeMap::new(),
             skips: BTreeMap::new(),
@@ -259,8 +261,8 @@ impl Json {
         let cause = clause(": ", end.cause.as_ref(), "");
         let document = Document {
             results: &self.results,
-            max_rss_tests: self.resident.records(),
-            max_vms_tests: self.addresses.records(),
+            max_rss_tests: self.largest_rss.records(),
+            max_vms_tests: self.largest_vms.records(),
             slowest_tests: self.slowest.records(),
             duration_mean: (self.tests > 0).then(|| self.durations / self.tests as f64),
             test_total: self.tests,
@@ -327,13 +329,17 @@ impl Reporter for Json {
                         .iter()
                         .map(|attempt| Record::failure(attempt, &self.context, attempt)),
                 );
-                for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
+                for top in [
+                    &mut self.largest_rss,
+                    &mut self.largest_vms,
+                    &mut self.slowest,
+                ] {
                     top.note(report, &self.context);
                 }
                 for attempt in report.attempts() {
                     self.durations += attempt.duration().as_secs_f64();
                     self.tests += 1;
-                    // As in V8: the failed attempts, and the attempts after them.
+                    // As in V8, list the failed attempts and any reruns that follow them.
                     if !report.as_expected || report.flaky() {
                         self.results
                             .push(Record::failure(attempt, &self.context, report));
@@ -362,34 +368,38 @@ pub struct Record {
     pub shard_count: u32,
     pub target_name: String,
     pub variant: String,
-    /// What else distinguishes runs of one test: test262's half, the build, the seed or the number of a repeated run.
-    /// V8 does not have this field.
+    /// Whatever else distinguishes runs of one test: the test262 mode, the build, the seed or the
+    /// repetition number. V8 does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subtest: Option<String>,
     pub variant_flags: Vec<String>,
     pub exit_code: Option<i64>,
     /// How long the process ran, in seconds.
     pub duration: f64,
-    /// Maximum resident memory that was observed for the process, in bytes; 0 if it was not observed.
+    /// Maximum resident memory that was observed for the process, in bytes; 0 if it was not
+    /// observed.
     pub max_rss: u64,
     /// Maximum address space that was observed for the process, in bytes; 0 if it was not observed.
     pub max_vms: u64,
     /// The command, to be pasted into a shell in the root of the tree.
     pub command: String,
-    /// The outcome, with XPASS for an unexpected pass and XFAIL for an expected failure. V8 does not have this field.
+    /// The outcome, with XPASS for an unexpected pass and XFAIL for a known failure. V8 does not
+    /// have this field.
     pub verdict: &'static str,
     /// The peer that the test ran on. V8 does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// Seconds from the lease to the process's start, on the machine where it ran. V8 does not have this field.
+    /// Seconds from the lease to the process's start, on the machine where it ran. V8 does not have
+    /// this field.
     pub queued: f64,
-    /// The rest of the time from the lease to the verdict, in seconds, if a peer ran the test; otherwise 0. V8 does not
-    /// have this field.
+    /// The rest of the time from the lease to the verdict, in seconds, if a peer ran the test;
+    /// otherwise 0. V8 does not have this field.
     pub transfer: f64,
-    /// The peer on which the test ended unexpectedly, if it ended as expected here. V8 does not have this field.
+    /// The peer on which the test had an unexpected result, if the local result was as expected. V8
+    /// does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub differs_on: Option<String>,
-    /// The note on files that changed under the run. V8 does not have this field.
+    /// A note on files that changed during the run. V8 does not have this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changed_inputs: Option<String>,
     #[serde(flatten)]
@@ -400,7 +410,7 @@ pub struct Record {
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub enum Detail {
-    /// A run with an unexpected outcome, or one after it.
+    /// A run with an unexpected outcome, or a rerun of it.
     Failure {
         /// The outcome.
         result: &'static str,
@@ -413,13 +423,14 @@ pub enum Detail {
         /// The explanation of the judge or the runner. V8 does not have this field.
         #[serde(skip_serializing_if = "Option::is_none")]
         why: Option<String>,
-        /// Why the outcome is doubtful, in a tree newer than the known versions. V8 does not have this field.
+        /// Why the outcome is doubtful, in a tree newer than the known versions. V8 does not have
+        /// this field.
         #[serde(skip_serializing_if = "Option::is_none")]
         doubt: Option<String>,
-        /// True for each run of a flaky test. V8 does not have this field.
+        /// Whether this run belongs to a flaky test. V8 does not have this field.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         flaky: bool,
-        /// True for each run of a flaky test that counts as a failure. V8 does not have this field.
+        /// Whether that flaky test counts as a failure. V8 does not have this field.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         fails_as_flaky: bool,
     },
@@ -435,7 +446,8 @@ pub enum Detail {
 }
 
 impl Record {
-    /// Creates the record of a run that failed, or of one after it. `last` is the attempt with the verdict.
+    /// Creates the record of a failed run or a rerun. `last` is the attempt that determined the
+    /// verdict.
     pub fn failure(report: &TestReport, context: &Context, last: &TestReport) -> Self {
         let text = |pick: fn(&Output) -> &Captured| {
             report
@@ -523,11 +535,13 @@ impl Record {
     }
 }
 
-/// Returns the command with paths relative to the root, as V8 has it. V8 quotes only words with a space, and loses the
+/// Returns the command with paths relative to the root, like V8. V8 only quotes arguments that
+/// contain a space and drops the environment, whereas this command is fully quoted and includes the
 /// environment.
 fn command(case: &TestCase, context: &Context) -> String {
     let line = match case.recipe {
-        // The test's file is not kept.
+        // The test's generated file may not have been saved, so let the context choose a command
+        // that works.
         Some(_) => context.command(case),
         None => shell_words::command(
             context.system(),
@@ -539,9 +553,9 @@ fn command(case: &TestCase, context: &Context) -> String {
     String::from_utf8_lossy(&line).into_owned()
 }
 
-/// Tests by variation ([`TestName::variation`]), then by suite and directory: the last parts of their names. Names that
-/// share both are written once: 100,000 tests (80,000 of test262, 20,000 of mjsunit) take 3.1 MB, and 8.2 MB with full
-/// names.
+/// Test names, grouped by variation ([`TestName::variation`]) and then by directory, so that shared
+/// prefixes are written only once. 100,000 tests (80,000 from test262, 20,000 from mjsunit) take
+/// 3.1 MB, compared to 8.2 MB with full names.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestNames(BTreeMap<String, BTreeMap<String, Vec<String>>>);
 

@@ -1,4 +1,4 @@
-//! `--junit`: JUnit XML with every test, also those that did not run.
+//! `--junit`: JUnit XML for every test, including those that did not run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub struct Junit {
 }
 
 impl Junit {
-    /// Creates a reporter that writes to `file` at the run's end; `name` is the name of the test suite, and `cases`
-    /// names the tests that did not run.
+    /// Creates a reporter that writes to `file` at the end of the run. `name` is the name of the
+    /// test suite, and `cases` provides the tests that did not run.
     pub fn new(file: ReportFile, name: &str, context: Context, cases: Arc<dyn Cases>) -> Self {
         Self {
             file,
@@ -37,14 +37,15 @@ impl Junit {
     fn case(&self, report: &TestReport) -> TestCase {
         let mut case = named(&report.name, self.status(report));
         case.set_time(report.duration());
-        // JUnit has no word for a failure that was expected.
+        // JUnit has no status for a known failure, so record it as a property.
         if report.as_expected && report.verdict().is_failure() {
             case.add_property(("verdict", report.verdict().as_str()));
         }
         if let Some(peer) = report.place.peer() {
             case.add_property(("peer", peer));
         }
-        // The attribute `time` is only the time of the process.
+        // The `time` attribute only covers the process itself, so the other durations are added as
+        // properties below.
         let seconds = |duration: Duration| format!("{:.6}", duration.as_secs_f64());
         if let Some(left) = report.leftovers() {
             case.add_property(("left_behind", left.as_str()));
@@ -67,8 +68,8 @@ impl Junit {
         if let Some(peer) = report.differs_on() {
             case.add_property(("differs_on", peer));
         }
-        // Of a failure, the streams of the first attempt; the others are its reruns. Those of other tests are kept only if
-        // that was requested.
+        // For a failure, include the output of the first attempt; the other attempts are its
+        // reruns. Output of other tests is only available if it was requested.
         let is_failure = report.counts_as_failure();
         let shown = if is_failure {
             report.attempts().find(|attempt| !attempt.as_expected)
@@ -83,8 +84,9 @@ impl Junit {
         case
     }
 
-    /// Follows Maven's Surefire: a test that passed in the end has `flakyFailure`s; a test that never passed has the
-    /// first `failure` and its `rerunFailure`s. So has a flaky test that counts as a failure.
+    /// Follows Maven's Surefire: a test that eventually passed has `flakyFailure`s. A test that
+    /// never passed, or a flaky test that counts as a failure, has a `failure` followed by
+    /// `rerunFailure`s.
     fn status(&self, report: &TestReport) -> TestCaseStatus {
         if let Some(reason) = report.skip_reason() {
             let mut status = TestCaseStatus::skipped();
@@ -125,7 +127,8 @@ impl Junit {
         rerun
     }
 
-    /// Describes the failure, with the difference from the expected file and the command that reproduces it.
+    /// Describes the failure, with the difference from the expected file and the command that
+    /// reproduces it.
     fn described(&self, report: &TestReport, text: &str) -> Option<String> {
         let command = self.context.command(report.case.as_ref()?);
         let difference = report
@@ -133,7 +136,7 @@ impl Junit {
             .as_deref()
             .map(|text| format!("\n{}", text.trim_end()));
         let difference = difference.unwrap_or_default();
-        let subtests = failure::further_subtests(report);
+        let subtests = failure::remaining_subtests(report);
         Some(format!(
             "{text}{difference}{}{}\nCommand: {}",
             String::from_iter(subtests.iter().flat_map(|line| ["\n", line])),
@@ -185,12 +188,12 @@ fn named(name: &TestName, status: TestCaseStatus) -> TestCase {
     case
 }
 
-/// Returns a case that fails because the run is incomplete. Without it, readers would take the report of a run without
-/// failures for that of a green run.
+/// Returns a test case that fails because the run is incomplete. Without it, an incomplete run with
+/// no failures would look green.
 fn incomplete(gaps: String) -> TestCase {
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
     status.set_type("incomplete").set_message(gaps);
-    let mut case = TestCase::new("every test has a verdict", status);
+    let mut case = TestCase::new("every test has a result", status);
     case.set_classname("runner");
     case
 }
@@ -202,9 +205,10 @@ fn kind(report: &TestReport) -> NonSuccessKind {
     }
 }
 
-/// Returns the texts of standard output and standard error.
+/// Returns the captured stdout and stderr.
 fn streams(report: &TestReport) -> Option<(String, String)> {
-    // The crate would drop what follows an unfinished control sequence.
+    // Escape control sequences, because the JUnit crate would drop everything after an unterminated
+    // one.
     let text = |captured: &Captured| printable(captured.text().as_bytes(), false).into_owned();
     report
         .output
@@ -212,7 +216,7 @@ fn streams(report: &TestReport) -> Option<(String, String)> {
         .map(|output| (text(&output.stdout), text(&output.stderr)))
 }
 
-/// Replaces U+FFFE and U+FFFF, which XML cannot have in any form, with U+FFFD.
+/// Replaces U+FFFE and U+FFFF, which XML does not allow in any form, with U+FFFD.
 fn replace_noncharacters(xml: &mut [u8]) {
     for at in 2..xml.len() {
         if matches!(xml[at - 2..=at], [0xef, 0xbf, 0xbe | 0xbf]) {

@@ -1,4 +1,4 @@
-//! Keeps the file that was put together for each test (`--keep-compiled`).
+//! Saves the file that was generated for each test (`--keep-compiled`).
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ pub struct Keep {
     console: Console,
     context: Context,
     dir: PathBuf,
-    /// True once a file could not be written. Only the first error is reported.
+    /// Whether writing a file has failed. Only the first error is reported.
     failed: bool,
 }
 

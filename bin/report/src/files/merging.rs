@@ -1,4 +1,4 @@
-//! Updates a list that a person or another run may have changed since this run read it.
+//! Updates a list that the user or another run may have changed since this run read it.
 
 use std::collections::HashSet;
 use std::fs::{File, TryLockError};
@@ -7,15 +7,17 @@ use std::time::{Duration, Instant};
 
 use flotilla_os::{Access, Destination};
 
-/// How long another run may take to update a list. A lock that is held for longer is not that of a run.
+/// How long to wait for another run to finish updating a list. If the lock is held for longer, it
+/// is assumed to belong to another program and is ignored.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
-/// The time between two attempts to take the lock.
+/// The interval between attempts to acquire the lock.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Changes a file from `old` to `new`, and keeps what others have changed meanwhile. If it is gone, it gets `new`.
+/// Applies the change from `old` to `new` to a file, preserving concurrent edits. If the file no
+/// longer exists, writes `new`.
 ///
 /// # Errors
-/// The file is read-only, or cannot be read, so that lines might be lost.
+/// Fails if the file is read-only, or if it cannot be read, since lines could then be lost.
 pub(super) fn update(file: &Destination, old: &[u8], new: &[u8]) -> io::Result<()> {
     let _lock = lock_directory_of(file);
     match file.read()? {
@@ -29,8 +31,9 @@ pub(super) fn update(file: &Destination, old: &[u8], new: &[u8]) -> io::Result<(
     }
 }
 
-/// Keeps other runs from updating a file until the result is dropped. The lock is on the directory, because an update
-/// replaces the file. `None` if there is no such lock to be had, as on some file systems.
+/// Prevents other runs from updating a file until the result is dropped. Locks the directory,
+/// because an update replaces the file. Returns `None` if the lock is unavailable, as on some file
+/// systems.
 fn lock_directory_of(file: &Destination) -> Option<File> {
     let directory = file.parent().ok()?.0.as_file().ok()?;
     let until = Instant::now() + LOCK_TIMEOUT;
@@ -45,8 +48,8 @@ fn lock_directory_of(file: &Destination) -> Option<File> {
     }
 }
 
-/// Returns `current` without the lines that `new` has removed from `old`, and followed by those that it has added. The order
-/// of a list's lines has no meaning.
+/// Performs a three-way merge: returns `current` minus the lines that `new` removed from `old`,
+/// followed by the lines that it added. Line order is not significant.
 fn merged(old: &[u8], new: &[u8], current: &[u8]) -> Vec<u8> {
     if current == old || current == new {
         return new.to_vec();

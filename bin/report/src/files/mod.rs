@@ -1,8 +1,9 @@
 //! Reports that are written to files.
 //!
-//! All take their files from [`ReportFiles`], which checks them before the run starts. A [`ReportFile`] is written as a
-//! whole at the run's end, a [`ReportLog`] while the run goes on. A report that cannot be written never ends a run, but it
-//! becomes part of the conclusion.
+//! Every reporter obtains its file from [`ReportFiles`], which validates it before the run starts.
+//! A [`ReportFile`] is written in one piece at the end of the run, and a [`ReportLog`]
+//! incrementally. Failing to write a report never aborts the run, but is reflected in its
+//! conclusion.
 
 pub mod conformance;
 mod delivery;
@@ -35,25 +36,27 @@ use flotilla_os::{Access, Destination, PathExt, ReadRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
 pub use self::delivery::Delivery;
-use self::delivery::{Outlet, STALL_TIMEOUT, Sink, no_reader, open_pipe};
+use self::delivery::{OneShotTarget, STALL_TIMEOUT, Sink, no_reader, open_pipe};
 pub use self::error::ReportError;
 use crate::text::format::counted;
 use crate::text::printable::on_one_line;
 
-/// The files of all reports of a run: each has its own, and the run's conclusion depends on whether all were written.
+/// The report files of a run. Ensures that no two reports share a file, and tracks whether all were
+/// written.
 #[derive(Debug, Default)]
 pub struct ReportFiles {
-    /// The path of each report, as it was named and with all links followed.
+    /// The path of each report, as specified and canonicalised.
     taken: Vec<(PathBuf, PathBuf)>,
     root: ReadRoot,
-    /// The files that the run reads, with all links followed.
+    /// The canonical paths of the files that the run reads.
     inputs: Vec<PathBuf>,
     /// Sends the reports that are not files, and tracks which reports were written or lost.
     pub delivery: Arc<Delivery>,
 }
 
 impl ReportFiles {
-    /// Returns the files of a run in the tree at `root`, whose links [do not redirect them](ReadRoot::destination).
+    /// Creates the report files for a run in the tree at `root`, whose symlinks [cannot redirect
+    /// them](ReadRoot::destination).
     pub fn for_tree(root: &ReadRoot) -> Self {
         Self {
             root: root.clone(),
@@ -61,7 +64,7 @@ impl ReportFiles {
         }
     }
 
-    /// Keeps reports from overwriting these files, which are relative to the root.
+    /// Protects these files, given relative to the root, from being overwritten by reports.
     #[must_use]
     pub fn keeping(mut self, inputs: impl IntoIterator<Item = PathBuf>) -> Self {
         self.inputs.extend(
@@ -72,9 +75,9 @@ impl ReportFiles {
         self
     }
 
-    /// Fails if a report would destroy what the user has written or built. An option whose value is forgotten takes the
-    /// first of TESTS for it.
-    fn refuse_own_file(&self, path: &Path) -> Result<(), ReportError> {
+    /// Fails if a report would overwrite something that the user wrote or built. If the user
+    /// forgets an option's value, the first test argument is consumed as the value.
+    fn check_not_user_file(&self, path: &Path) -> Result<(), ReportError> {
         if names_stream(path) {
             return Ok(());
         }
@@ -86,25 +89,26 @@ impl ReportFiles {
         {
             "a suite, and the option needs a file name".into()
         } else if let Some(suite) = suite_of_file(path) {
-            format!("a file of the suite {suite}; name another file, or remove it first")
+            format!("a file of the suite {suite}\nhelp: specify another file, or remove it first")
         } else if self.inputs.contains(&self.place(path)) || is_google_test(path) {
             "an input of the tests".into()
         } else {
             return Ok(());
         };
-        Err(ReportError::OwnFile(path.to_owned(), what))
+        Err(ReportError::ProtectedFile(path.to_owned(), what))
     }
 
-    /// Takes the file of a report that is written at the run's end.
+    /// Reserves the file for a report that is written at the end of the run.
     ///
     /// # Errors
-    /// [`ReportError`] if another report goes to the same file, or the file belongs to a suite or cannot be written.
+    /// [`ReportError`] if another report goes to the same file, or the file belongs to a suite or
+    /// cannot be written.
     pub fn file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
-        self.refuse_own_file(path)?;
+        self.check_not_user_file(path)?;
         self.list(path)
     }
 
-    /// As [`Self::file`], for a list of expectations, which may lie among the tests that it is about.
+    /// Like [`Self::file`], but for an expectation list, which may be located among its tests.
     ///
     /// # Errors
     /// As for [`Self::file`].
@@ -113,12 +117,13 @@ impl ReportFiles {
         ReportFile::delivered(path, destination, Arc::clone(&self.delivery))
     }
 
-    /// Returns what the file of a report has now; nothing if there is none, or if it is no regular file.
+    /// Returns the current contents of a report file. The result is empty if the file is missing or
+    /// not a regular file.
     ///
     /// # Errors
     /// [`ReportError`] if it cannot be read.
     pub fn old_content(&self, path: &Path) -> Result<Vec<u8>, ReportError> {
-        // Even to open a pipe would disturb its writer.
+        // Merely opening a pipe would disturb its writer.
         if !path.is_file() {
             return Ok(Vec::new());
         }
@@ -132,8 +137,8 @@ impl ReportFiles {
         self.root.destination(path).path().to_owned()
     }
 
-    /// Takes and opens the file of a report that is written during the run: after what it contains if `append` is
-    /// set, and otherwise emptied.
+    /// Reserves and opens the file for a report that is written during the run. Truncates the file
+    /// unless `append` is set.
     ///
     /// # Errors
     /// As for [`Self::file`].
@@ -157,7 +162,7 @@ impl ReportFiles {
         append: bool,
         access: &Access,
     ) -> Result<File, ReportError> {
-        self.refuse_own_file(path)?;
+        self.check_not_user_file(path)?;
         let destination = self.take(path)?;
         let open = || match (standard_stream(path)?, special_kind(path, &destination)) {
             (Some(stream), _) => Ok(stream),
@@ -168,12 +173,13 @@ impl ReportFiles {
         open().map_err(|source| ReportError::new(path, source))
     }
 
-    /// As [`Self::log`], for a file that stays open in `opened` for later runs, unless one is there already. It is
-    /// locked, which tells its readers that more may come. Only its owner can read it.
+    /// Like [`Self::log`], but keeps the file open in `opened` for later runs, or reuses the file
+    /// that is already there. The file is locked, which signals to readers that more data may
+    /// follow. Only its owner can read it.
     ///
     /// # Errors
     /// As for [`Self::file`].
-    pub fn lasting_log(
+    pub fn persistent_log(
         &mut self,
         path: &Path,
         opened: &mut Option<File>,
@@ -189,7 +195,8 @@ impl ReportFiles {
                     if let Err(error) = mark_as_being_written(file) {
                         log::debug!("cannot lock {}: {error}", path.display());
                     }
-                    // The file may be older than this run. Some file systems have no modes.
+                    // The file may predate this run, so restrict its permissions now. This is
+                    // best-effort, since some file systems do not support permissions.
                     if matches!(standard_stream(path), Ok(None))
                         && let Err(error) = make_private(file)
                     {
@@ -210,15 +217,15 @@ impl ReportFiles {
         self.taken.iter().map(|(_, followed)| followed.clone())
     }
 
-    /// Returns true if no report goes to a file: standard output then shows everything that the run produces.
+    /// Whether all reports, if any, go to standard streams rather than to files.
     pub fn is_empty(&self) -> bool {
         self.taken
             .iter()
             .all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
     }
 
-    /// Sends all reports that are not files, for a command without a conclusion. Returns whether all reports were
-    /// written. Must be called in a tokio runtime.
+    /// Sends all reports that do not go to regular files, for a command that has no conclusion.
+    /// Returns whether all reports were written. Must be called within a tokio runtime.
     pub async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
         while self.delivery.send_to_device() || self.delivery.send_to_stream() {}
         self.delivery.send_to_pipes(interrupted).await;
@@ -227,13 +234,13 @@ impl ReportFiles {
 
     fn take(&mut self, path: &Path) -> Result<Destination, ReportError> {
         let destination = self.root.destination(path);
-        // A standard stream is open already, so no link is written through.
+        // A standard stream is already open, so there is no symlink to check.
         if !matches!(standard_stream(path), Ok(Some(_))) {
             destination
                 .check()
                 .map_err(|source| ReportError::new(path, source))?;
         }
-        // A terminal or /dev/null takes any number of reports.
+        // A terminal or /dev/null accepts any number of reports.
         if special_kind(path, &destination).is_some_and(is_device) {
             return Ok(destination);
         }
@@ -252,13 +259,13 @@ impl ReportFiles {
     }
 }
 
-/// What a new run would do, now that the results of this one are recorded.
+/// The predicted result of the next run, now that this run's results are recorded.
 #[derive(Debug, PartialEq, Eq)]
 enum NextRun {
     Passes,
     /// This many tests have results that could not be recorded.
     Fails(u64),
-    /// This run was incomplete, for this reason.
+    /// The result cannot be predicted, for the given reason.
     Unknown(String),
 }
 
@@ -278,8 +285,8 @@ impl fmt::Display for NextRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Passes => f.write_str("would pass"),
-            Self::Fails(tests) => write!(f, "would still fail in {}", counted(*tests, "test")),
-            Self::Unknown(reason) => write!(f, "may not pass, as {reason}"),
+            Self::Fails(tests) => write!(f, "would still have {}", counted(*tests, "failing test")),
+            Self::Unknown(reason) => write!(f, "may not pass, because {reason}"),
         }
     }
 }
@@ -287,16 +294,16 @@ impl fmt::Display for NextRun {
 /// The file of a report that is written during the run.
 #[derive(Debug)]
 pub struct ReportLog {
-    /// The file, as it was named.
+    /// The path as the user specified it.
     path: PathBuf,
     file: File,
-    /// Whether the file is a pipe whose reader was given up.
+    /// Whether the file is a pipe whose reader stalled.
     stalled: bool,
     delivery: Arc<Delivery>,
 }
 
 impl ReportLog {
-    fn write_patiently(&mut self, bytes: &[u8]) -> io::Result<usize> {
+    fn write_with_timeout(&mut self, bytes: &[u8]) -> io::Result<usize> {
         while !self.stalled {
             match self.file.write(bytes) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
@@ -309,10 +316,10 @@ impl ReportLog {
     }
 }
 
-/// The log of a reporter. After the first error, which is reported, nothing more is written.
+/// A reporter's log file. The first error is reported, and nothing is written after it.
 pub(crate) struct LineLog {
     file: Option<Box<dyn Write>>,
-    /// The option that names the file.
+    /// The option that specified the file.
     option: &'static str,
 }
 
@@ -330,7 +337,7 @@ impl LineLog {
         {
             self.file = None;
             notice!(
-                "runner: cannot write the file of {}: {error}; the run continues",
+                "runner: cannot write the {} file: {error}; the run continues",
                 self.option
             );
         }
@@ -339,7 +346,7 @@ impl LineLog {
 
 impl Write for ReportLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.write_patiently(bytes).inspect_err(|error| {
+        self.write_with_timeout(bytes).inspect_err(|error| {
             if error.kind() != io::ErrorKind::Interrupted {
                 let source = io::Error::new(error.kind(), error.to_string());
                 self.delivery.lose(&ReportError::new(&self.path, source));
@@ -352,30 +359,31 @@ impl Write for ReportLog {
     }
 }
 
-/// A file that is written at the run's end, and again if the conclusion changes after that.
+/// A file that is written at the end of the run, and rewritten if the conclusion changes
+/// afterwards.
 #[derive(Debug)]
 pub struct ReportFile {
-    /// The file, as it was named.
+    /// The path as the user specified it.
     path: PathBuf,
     target: Target,
-    /// Whether the file has a version of this report.
+    /// Whether a version of this report has been written.
     is_written: AtomicBool,
-    /// Whether writing has failed. It is not tried again.
+    /// Whether writing failed. It is not retried.
     is_lost: AtomicBool,
     delivery: Arc<Delivery>,
 }
 
-/// Where the bytes of a report go.
+/// The destination of a report.
 #[derive(Debug)]
 enum Target {
-    /// A regular file, or none yet. It is replaced as a whole.
+    /// A regular file, which may not exist yet. It is replaced atomically.
     Replaced(Destination),
-    /// Anything else, which takes a report only once.
-    Once(Arc<Outlet>),
+    /// Anything else, which can only be written once.
+    Once(Arc<OneShotTarget>),
 }
 
 impl ReportFile {
-    /// Checks a file without observing its delivery.
+    /// Checks a file without tracking its delivery.
     ///
     /// # Errors
     /// As for `delivered`.
@@ -384,10 +392,12 @@ impl ReportFile {
         Self::delivered(path, ReadRoot::default().destination(path), Arc::default())
     }
 
-    /// Checks, as far as possible now, that the file can be written later. Its `delivery` is observed.
+    /// Checks, as far as possible, that the file can be written later. The result is tracked in
+    /// `delivery`.
     ///
     /// # Errors
-    /// [`ReportError`] if its directory is missing or not writable, or the file itself is not writable.
+    /// [`ReportError`] if its directory is missing or not writable, or the file itself is not
+    /// writable.
     pub(crate) fn delivered(
         path: &Path,
         destination: Destination,
@@ -404,20 +414,20 @@ impl ReportFile {
         })
     }
 
-    /// Writes the whole file. It is written under another name and then renamed, so that nobody sees half a report. A
-    /// pipe, a device or a standard stream gets only the last version, when [`ReportFiles`] sends it.
+    /// Writes the whole file atomically, by writing a temporary file and renaming it. A pipe, a
+    /// device or a standard stream only receives the last version, when [`ReportFiles`] sends it.
     ///
     /// # Errors
-    /// [`ReportError`] with the system's error.
+    /// Fails on an I/O error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
         self.write_with(bytes, Access::Usual)
     }
 
-    /// Changes a file of lines from `old` to `new`, and keeps the changes that others have made to `old` meanwhile. If the
-    /// file is gone, it gets `new`.
+    /// Applies the change from `old` to `new` to a line-based file, preserving concurrent edits. If
+    /// the file no longer exists, writes `new`.
     ///
     /// # Errors
-    /// [`ReportError`] with the system's error. The file then stays as it is.
+    /// Fails on an I/O error, leaving the file unchanged.
     pub fn update(&self, old: &[u8], new: &[u8]) -> Result<(), ReportError> {
         let Target::Replaced(destination) = &self.target else {
             return self.write(new);
@@ -438,10 +448,10 @@ impl ReportFile {
         }
     }
 
-    /// As [`Self::write`], but only its owner can read the file.
+    /// Like [`Self::write`], but only the owner can read the file.
     ///
     /// # Errors
-    /// [`ReportError`] with the system's error.
+    /// Fails on an I/O error.
     pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
         self.write_with(bytes, Access::Private)
     }
@@ -454,7 +464,7 @@ impl ReportFile {
         }
     }
 
-    /// Tells the user why the report cannot be made, and counts it as lost.
+    /// Reports why the report cannot be generated, and marks it as lost.
     pub fn give_up(&self, reason: &dyn fmt::Display) {
         if !self.is_lost.swap(true, Ordering::Relaxed) {
             let source = io::Error::other(reason.to_string());
@@ -472,8 +482,8 @@ impl ReportFile {
         }
         let destination = match &self.target {
             Target::Replaced(destination) => destination,
-            Target::Once(outlet) => {
-                self.delivery.hold(outlet, bytes);
+            Target::Once(one_shot) => {
+                self.delivery.hold(one_shot, bytes);
                 return Ok(());
             }
         };
@@ -483,7 +493,7 @@ impl ReportFile {
             return Ok(());
         };
         if has_earlier_version {
-            // That version has a conclusion which no longer holds.
+            // Remove the earlier version, whose conclusion is no longer valid.
             self.discard_old();
         }
         self.is_lost.store(true, Ordering::Relaxed);
@@ -492,14 +502,15 @@ impl ReportFile {
         Err(error)
     }
 
-    /// Removes what the file has now. One that cannot be removed, because it is mounted there or open, is emptied.
+    /// Removes the existing file. If it cannot be removed because it is a mount point or is open,
+    /// truncates it instead.
     pub fn discard_old(&self) {
         if let Target::Replaced(destination) = &self.target
             && destination
                 .remove()
                 .is_err_and(|error| is_held_in_place(&error))
         {
-            // If this fails, so does writing the report, which says why.
+            // If this fails, writing the report will fail too, and report the error.
             let _ = destination.open_log(false, &Access::Usual);
         }
     }
@@ -509,20 +520,20 @@ impl ReportFile {
         self.is_lost.load(Ordering::Relaxed)
     }
 
-    /// Returns the file's path, as it was named.
+    /// Returns the path as the user specified it.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Tells the user that the file was written, unless it is a stream that has shown that itself.
+    /// Prints that the file was written, unless it is a stream.
     pub fn announce(&self) {
         if matches!(self.target, Target::Replaced(_)) {
             notice!("runner: wrote {}", self.path.display());
         }
     }
 
-    /// Returns true if the file's name ends in `.EXTENSION`.
-    pub fn is_called(&self, extension: &str) -> bool {
+    /// Whether the file has this extension, ignoring case.
+    pub fn has_extension(&self, extension: &str) -> bool {
         self.path
             .extension()
             .is_some_and(|own| own.eq_ignore_ascii_case(extension))
@@ -531,7 +542,7 @@ impl ReportFile {
 
 impl Target {
     fn new(path: &Path, destination: Destination) -> io::Result<Self> {
-        let once = |sink| Self::Once(Outlet::new(path, sink));
+        let once = |sink| Self::Once(OneShotTarget::new(path, sink));
         if let Some(file) = standard_stream(path)? {
             return Ok(once(Sink::Stream(file)));
         }
@@ -548,7 +559,8 @@ impl Target {
     }
 }
 
-/// Returns the kind of a pipe or a device. These are opened by their paths, so none counts that a tree may have put there.
+/// Returns the file type if `path` is a pipe or a device. Such files are opened by path, so this
+/// returns `None` if the tree could have redirected the path.
 fn special_kind(path: &Path, destination: &Destination) -> Option<FileType> {
     if destination.check().is_err() {
         return None;
@@ -561,7 +573,8 @@ fn open_device(path: &Path) -> io::Result<File> {
     File::options().write(true).open(path)
 }
 
-/// Whether a tree may have nothing written to this path below its root: commands would be run from there.
+/// Whether this root-relative path is in a version control directory or is a settings file. A tree
+/// must not direct writes there, because such files can cause commands to run.
 pub fn is_protected(path: &Path) -> bool {
     path.iter().any(|name| {
         [".git", ".hg", ".jj", "runner.toml"]

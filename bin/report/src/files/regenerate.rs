@@ -1,8 +1,8 @@
-//! `--update`: writes the output of tests to the files it is compared with.
+//! `--update`: writes the output of tests to their expected-output files.
 //!
-//! As in V8, unexpected output replaces the content of the file. Unlike V8, a file is written only if the test passes
-//! with it and all runs of the test agree, the comments at its head are kept, `%` is doubled in templates, and the
-//! test's own path is written as templates have it.
+//! As in V8, unexpected output replaces the file's contents. Unlike V8, a file is only written if
+//! the test would then pass and all of its runs agree. Leading comments are preserved, and in
+//! templates `%` is escaped and the test's path is replaced with a placeholder.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -25,42 +25,44 @@ use crate::results::context::Context;
 use crate::text::format::counted;
 use crate::text::stream::Console;
 
-/// A reporter that writes the files at the run's end, when all runs of their tests are known, and names them.
+/// A reporter that writes and lists the files at the end of the run, once all runs of their tests
+/// are known.
 pub struct Regenerate {
     console: Console,
     context: Context,
     /// The directory of `--test-root`, which may be outside the tree.
     test_root: Option<PathBuf>,
     delivery: Arc<Delivery>,
-    /// What the tests' runs say about each file.
+    /// The desired contents of each file.
     files: BTreeMap<PathBuf, Wanted>,
-    /// The path by which each file is known here, by its real path. Tests may share a file through links.
+    /// Maps each file's canonical path to the path used here. Tests may share a file through
+    /// symlinks.
     names: BTreeMap<PathBuf, PathBuf>,
     /// One line per file that will not be written, with the reason.
-    left: Vec<String>,
+    skip_messages: Vec<String>,
     /// The files that could not be read, and cannot be written either.
-    refused: BTreeMap<PathBuf, io::Error>,
-    /// The number of unexpected outcomes that the new content of each file would mend.
+    unwritable: BTreeMap<PathBuf, io::Error>,
+    /// The number of unexpected outcomes that each file's new contents would fix.
     fixed: BTreeMap<PathBuf, u64>,
     /// When the run began.
     started: SystemTime,
-    /// The content of each file that is to be replaced, when its first test ended.
+    /// The contents of each file to be replaced, as of when its first test finished.
     replaced: BTreeMap<PathBuf, Vec<u8>>,
 }
 
-/// What the runs of its tests say about a file.
+/// The desired contents of a file, according to the runs of its tests.
 #[derive(Debug, PartialEq)]
 enum Wanted {
-    /// The file is right as it is.
-    AsItIs,
+    /// The file is already correct.
+    Unchanged,
     /// The file should have this content.
     New(Vec<u8>),
     /// The runs contradict each other.
-    Unclear,
+    Conflicting,
 }
 
-/// Why the file of a test that fails as expected stays unchanged, although the test prints something else.
-const FAILS: &str = "it is expected to fail";
+/// The reason why the file of a known failure is not updated, even though the output differs.
+const KNOWN_FAILURE_REASON: &str = "it is a known failure";
 
 /// The decision about an expected file after one run.
 #[derive(Debug, PartialEq)]
@@ -70,12 +72,12 @@ enum Update {
     /// The new content of the file.
     New(Vec<u8>),
     /// The file stays unchanged, for this reason.
-    Left(String),
+    Skipped(String),
 }
 
 impl Regenerate {
-    /// Creates a reporter that prints the names of the written files on `console`. A file that cannot be written counts
-    /// as one of the run's reports in `files`.
+    /// Creates a reporter that lists the written files on `console`. A file that cannot be written
+    /// is tracked in `files` as a lost report.
     pub fn new(
         console: Console,
         context: Context,
@@ -89,15 +91,15 @@ impl Regenerate {
             delivery: Arc::clone(&files.delivery),
             files: BTreeMap::new(),
             names: BTreeMap::new(),
-            left: Vec::new(),
-            refused: BTreeMap::new(),
+            skip_messages: Vec::new(),
+            unwritable: BTreeMap::new(),
             fixed: BTreeMap::new(),
             started: SystemTime::now(),
             replaced: BTreeMap::new(),
         }
     }
 
-    /// Returns the directory that an expected file may not leave.
+    /// Returns the directory that must contain an expected-output file.
     fn root_of(&self, path: &Path) -> &Path {
         let is_its_own =
             |dir: &&Path| path.starts_with(dir) && !path.starts_with(&self.context.root);
@@ -116,44 +118,40 @@ impl Regenerate {
             return;
         };
         let path = PathBuf::from(file.resolve(&self.context.root));
-        let path = self
-            .names
-            .entry(behind_links(&path))
-            .or_insert(path)
-            .clone();
+        let path = self.names.entry(canonical(&path)).or_insert(path).clone();
         let mut is_fixed = !report.as_expected;
-        let left_before = self.left.len();
+        let skips_before = self.skip_messages.len();
         for attempt in report.attempts() {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
-                // The test did not run, perhaps because the file is none.
+                // The test did not run, perhaps because the path is not a regular file.
                 match check_expected(self.root_of(&path), &path) {
                     Err(error) => {
-                        self.refused.insert(path.clone(), error);
+                        self.unwritable.insert(path.clone(), error);
                     }
-                    Ok(_) => self.leave(
+                    Ok(_) => self.skip_update(
                         &report.name,
                         attempt.why.as_deref().unwrap_or("it did not run"),
                     ),
                 }
                 continue;
             };
-            // Output that rests on files which changed under the run is not worth keeping.
+            // Discard output that depends on files which changed during the run.
             if !attempt.as_expected
                 && let Some(note) = attempt.changed.note()
             {
-                self.leave(&report.name, &format!("it {note}"));
+                self.skip_update(&report.name, &format!("it {note}"));
                 continue;
             }
             let wanted = match (attempt.outcome, attempt.as_expected) {
-                // A missing file counted as an empty one.
+                // A missing file was treated as empty.
                 (Outcome::Pass, true) if !path.is_file() => Wanted::New(Vec::new()),
-                (Outcome::Pass, true) => Wanted::AsItIs,
+                (Outcome::Pass, true) => Wanted::Unchanged,
                 (Outcome::Skip | Outcome::Crash | Outcome::Timeout, true) => continue,
                 (..) => {
                     let old = self.context.root.read(&path).unwrap_or_default();
                     match update(case, output, report.outcome, &old, &self.context.root) {
-                        Update::New(_) | Update::Left(_) if attempt.as_expected => {
-                            self.leave(&report.name, FAILS);
+                        Update::New(_) | Update::Skipped(_) if attempt.as_expected => {
+                            self.skip_update(&report.name, KNOWN_FAILURE_REASON);
                             continue;
                         }
                         Update::None => {
@@ -164,41 +162,43 @@ impl Regenerate {
                             self.replaced.entry(path.clone()).or_insert(old);
                             Wanted::New(new)
                         }
-                        Update::Left(reason) => {
-                            self.leave(&report.name, &reason);
+                        Update::Skipped(reason) => {
+                            self.skip_update(&report.name, &reason);
                             continue;
                         }
                     }
                 }
             };
-            // Variants and attempts share the file, which is written only if they all want the same content.
+            // Variants and attempts share the file, which is written only if they all want the same
+            // content.
             match self.files.get_mut(&path) {
                 None => {
                     self.files.insert(path.clone(), wanted);
                 }
-                Some(known) if *known == wanted || *known == Wanted::Unclear => {}
+                Some(known) if *known == wanted || *known == Wanted::Conflicting => {}
                 Some(known) => {
-                    *known = Wanted::Unclear;
-                    self.leave(
+                    *known = Wanted::Conflicting;
+                    self.skip_update(
                         &report.name,
                         "another run of the test printed something else",
                     );
                 }
             }
         }
-        if is_fixed && self.left.len() == left_before {
+        if is_fixed && self.skip_messages.len() == skips_before {
             *self.fixed.entry(path).or_default() += 1;
         }
     }
 
-    fn leave(&mut self, name: &impl std::fmt::Display, reason: &str) {
-        self.left.push(match reason.strip_prefix("it ") {
+    fn skip_update(&mut self, name: &impl std::fmt::Display, reason: &str) {
+        self.skip_messages.push(match reason.strip_prefix("it ") {
             Some(predicate) => format!("Not updated: {name} {predicate}."),
             None => format!("Not updated: {name}: {reason}."),
         });
     }
 
-    /// Whether a file has changed during the run. The content is compared too, since Windows keeps the time in a rename.
+    /// Whether a file changed during the run. Also compares the contents, since Windows preserves
+    /// timestamps on rename.
     fn was_edited(&self, path: &Path) -> bool {
         let Ok(file) = path.metadata() else {
             return false;
@@ -211,10 +211,10 @@ impl Regenerate {
     }
 
     fn write(&mut self, end: &RunEnd) {
-        for line in std::mem::take(&mut self.left) {
+        for line in std::mem::take(&mut self.skip_messages) {
             self.console.line(&line);
         }
-        for (path, error) in std::mem::take(&mut self.refused) {
+        for (path, error) in std::mem::take(&mut self.unwritable) {
             self.delivery.fail(&path, error);
         }
         let mut changed = 0;
@@ -266,7 +266,7 @@ impl Reporter for Regenerate {
     }
 }
 
-/// Decides about a test's expected file; `old` is its current content.
+/// Decides how to update a test's expected-output file. `old` is its current contents.
 fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: &Path) -> Update {
     let stream = match &case.judge {
         Judge::Template { .. }
@@ -277,7 +277,7 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         Judge::Checks(checks) => match checks.compare {
             None => return Update::None,
             Some(compare) if compare.by == CompareBy::FileCheck => {
-                return Update::Left("its CHECK lines are written by hand".into());
+                return Update::Skipped("its CHECK lines are written by hand".into());
             }
             Some(compare) if compare.stream == Stream::Stderr => &output.stderr,
             Some(_) => &output.stdout,
@@ -285,16 +285,16 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         _ => return Update::None,
     };
     if let Some(reason) = why_no_output_file(case, root) {
-        return Update::Left(reason.into());
+        return Update::Skipped(reason.into());
     }
     if output.timed_out {
-        return Update::Left("it timed out".into());
+        return Update::Skipped("it timed out".into());
     }
     if outcome == Outcome::Crash {
-        return Update::Left("it crashed".into());
+        return Update::Skipped("it crashed".into());
     }
     if stream.cut() > 0 {
-        return Update::Left("its output is longer than --max-output".into());
+        return Update::Skipped("its output is longer than --max-output".into());
     }
     let new = match &case.judge {
         Judge::Template { .. } => template(case, output, old, root).into_bytes(),
@@ -305,36 +305,37 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
             Some(text) => {
                 node_template(rules, &String::from_utf8_lossy(&text), old, root).into_bytes()
             }
-            None => return Update::Left("its output is longer than --max-output".into()),
+            None => return Update::Skipped("its output is longer than --max-output".into()),
         },
         Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
         Judge::Lines { .. } => lines(output).into_bytes(),
         // The user's own files are compared as bytes.
         Judge::Checks(checks) => match replace(&checks.replacements, &stream.bytes) {
             Ok(replaced) => replaced.into_owned(),
-            Err(error) => return Update::Left(error.to_string()),
+            Err(error) => return Update::Skipped(error.to_string()),
         },
         _ => return Update::None,
     };
     checked(case, output, old, new)
 }
 
-/// Returns why the expected file of a test may hold something else than output, if it may.
+/// Returns a reason if the test's expected-output file may contain something other than output.
 fn why_no_output_file(case: &TestCase, root: &Path) -> Option<&'static str> {
     let path = PathBuf::from(case.expected_file.as_ref()?.resolve(root));
-    let real = behind_links(&path);
-    let is_expected = |arg: &Arg| behind_links(&root.join(arg.resolve(root))) == real;
+    let real = canonical(&path);
+    let is_expected = |arg: &Arg| canonical(&root.join(arg.resolve(root))) == real;
     let is_run = matches!(&case.program, Program::Shell(program) if is_expected(program));
     if is_run || case.args.iter().chain(case.input()).any(is_expected) {
         return Some("its expected file is also its source or its input");
     }
-    // The target may be the source of a test that is not in this run.
+    // A link to a file with another extension may point at the source of a test that is not in this
+    // run, so don't overwrite it.
     (real.extension() != path.extension())
         .then_some("its expected file is a link to a file with another extension")
 }
 
-/// Returns the real path of a file, or the path itself if there is no such file.
-fn behind_links(path: &Path) -> PathBuf {
+/// Returns the canonical path of a file, or `path` itself if it does not exist.
+fn canonical(path: &Path) -> PathBuf {
     path.real_path().unwrap_or_else(|_| path.to_owned())
 }
 
@@ -344,10 +345,11 @@ fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update
         return if new == old {
             Update::None
         } else {
-            Update::Left(FAILS.into())
+            Update::Skipped(KNOWN_FAILURE_REASON.into())
         };
     }
-    // The further entries of a list of judges accept other endings, such as running out of memory. That is no output to keep.
+    // Alternative judges accept other results, such as running out of memory. Such output should
+    // not be saved.
     let mut first = case.judge.clone();
     if let Judge::Checks(checks) = &mut first {
         checks.alternatives.clear();
@@ -355,7 +357,7 @@ fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update
     let judged = judge(&first, output, Some(&new));
     match judged.outcome {
         Outcome::Pass => Update::New(new),
-        _ => Update::Left(judged.why.unwrap_or_else(|| "it would still fail".into())),
+        _ => Update::Skipped(judged.why.unwrap_or_else(|| "it would still fail".into())),
     }
 }
 
@@ -379,10 +381,11 @@ fn template(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> String
     if let Some(own) = own {
         text = text.replace(&own.to_string_lossy().replace('%', "%%"), "*%(basename)s");
     }
-    head(old) + &ended(text)
+    head(old) + &with_final_newline(text)
 }
 
-/// Formats the output as one of Node's templates. Lines of the old one that still match stay, with their wildcards.
+/// Formats the output as a Node template. Lines of the old template that still match are kept, with
+/// their wildcards.
 fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> String {
     let old = String::from_utf8_lossy(old);
     let root = root.to_string_lossy();
@@ -417,18 +420,19 @@ fn lines(output: &Output) -> String {
 }
 
 /// Adds a newline to the last line if it has none.
-fn ended(mut text: String) -> String {
+fn with_final_newline(mut text: String) -> String {
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');
     }
     text
 }
 
-/// Writes a file as a whole, with the permissions that it has. Creates it, and its directory, if it is missing.
+/// Replaces a file, preserving its permissions. Creates the file and its directory if they are
+/// missing.
 ///
 /// # Errors
-/// Fails if the file is read-only, also for a user who could write it anyway, if it is outside the tree at
-/// `root` or [protected](is_protected), or if the system refuses.
+/// Fails if the file is read-only (even if the user could override that), is outside the tree at
+/// `root`, or is [protected](is_protected), and on I/O errors.
 fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     check_expected(root, path)?;
     if let Some(dir) = path.parent()
@@ -443,24 +447,23 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     target.replace(bytes, access)
 }
 
-/// Checks whether a file may be written. Returns the path behind all links, and the permissions that the file has.
+/// Checks whether a file may be written. Returns its canonical path and current permissions.
 ///
 /// # Errors
-/// As for [`write_expected`], as far as it is known before.
+/// As for [`write_expected`], to the extent that this can be known in advance.
 fn check_expected(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
-    // Several tests may share one file through links. Where they lead is checked, and then no link is followed again.
+    // Several tests may share a file through symlinks. Check the resolved target, and never follow
+    // a symlink after that.
     let destination = ReadRoot::default().destination(path);
     let target = destination.path();
     let Ok(inside) = target.strip_prefix(root.real_path()?) else {
         return Err(io::Error::other(format!(
-            "it leads out of the tree, to {}",
+            "it resolves outside the project, to {}",
             target.display()
         )));
     };
     if is_protected(inside) {
-        return Err(io::Error::other(
-            "it belongs to version control, or has the tree's settings",
-        ));
+        return Err(io::Error::other("it is a version control or settings file"));
     }
     let permissions = match fs::metadata(target) {
         Ok(meta) if !meta.is_file() => return Err(io::Error::other("it is not a regular file")),
@@ -606,21 +609,24 @@ mod tests {
         );
         output.stderr = Captured::whole("WRONG");
         assert!(
-            matches!(after(&own(Stream::Stdout), &output, ""), Update::Left(why) if why.contains("WRONG"))
+            matches!(after(&own(Stream::Stdout), &output, ""), Update::Skipped(why) if why.contains("WRONG"))
         );
         let wrong_exit = after(&own(Stream::Stdout), &printed("one\n", 3), "");
-        assert_eq!(wrong_exit, Update::Left("ended with exit code 3".into()));
+        assert_eq!(wrong_exit, Update::Skipped("exited with code 3".into()));
     }
 
     #[test]
     fn what_no_file_would_help_is_left() {
-        let left = |fate: Update| match fate {
-            Update::Left(reason) => reason,
+        let skip_reason = |fate: Update| match fate {
+            Update::Skipped(reason) => reason,
             other => panic!("{other:?}"),
         };
-        assert!(left(after(&message(false), &printed("x\n", 1), "")).contains("exit code 1"));
         assert!(
-            left(after(
+            skip_reason(after(&message(false), &printed("x\n", 1), ""))
+                .contains("exited with code 1")
+        );
+        assert!(
+            skip_reason(after(
                 &message(false),
                 &printed("# no template says this\n", 0),
                 ""
@@ -629,17 +635,20 @@ mod tests {
         );
         let mut output = printed("x\n", 0);
         output.stdout.total = 1000;
-        assert!(left(after(&message(false), &output, "")).contains("--max-output"));
+        assert!(skip_reason(after(&message(false), &output, "")).contains("--max-output"));
         let crashed = Output {
             exit: Exit::Signal(11),
             ..printed("x\n", 0)
         };
-        assert_eq!(left(after(&message(false), &crashed, "")), "it crashed");
+        assert_eq!(
+            skip_reason(after(&message(false), &crashed, "")),
+            "it crashed"
+        );
         let late = Output {
             timed_out: true,
             ..printed("x\n", 0)
         };
-        assert_eq!(left(after(&inspector(), &late, "")), "it timed out");
+        assert_eq!(skip_reason(after(&inspector(), &late, "")), "it timed out");
         assert_eq!(
             after(&case(Judge::ExitCode), &printed("x\n", 1), ""),
             Update::None
@@ -648,8 +657,8 @@ mod tests {
         failing.expectation.outcomes = vec![Outcome::Fail];
         assert_eq!(after(&failing, &printed("x\n", 0), "x\n"), Update::None);
         assert_eq!(
-            left(after(&failing, &printed("x\n", 0), "old\n")),
-            "it is expected to fail"
+            skip_reason(after(&failing, &printed("x\n", 0), "old\n")),
+            "it is a known failure"
         );
     }
 
@@ -689,7 +698,10 @@ mod tests {
         let refused = write_expected(&root, &path("out"), b"4")
             .unwrap_err()
             .to_string();
-        assert!(refused.contains("leads out of the tree"), "{refused}");
+        assert!(
+            refused.contains("resolves outside the project"),
+            "{refused}"
+        );
         assert!(
             write_expected(&root, &outside, b"4").is_err()
                 && write_expected(&root, &path("runner.toml"), b"4").is_err()

@@ -1,4 +1,4 @@
-//! The lines about subtests that `--write-expectations` writes, changes and removes.
+//! The subtest lines that `--write-expectations` adds, changes and removes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,19 +8,19 @@ use flotilla_suites::DEFAULT_VARIANT;
 use flotilla_suites::expectations::plain::name_and_variant_in;
 use flotilla_suites::expectations::subtests::{self, SEPARATOR};
 
-/// How one subtest has ended, in all attempts of its file.
+/// The results of one subtest across all attempts of its file.
 #[derive(Default)]
-struct EndedSubtest {
+struct SubtestResult {
     statuses: BTreeSet<SubtestStatus>,
-    /// The number of attempts in which it has ended.
+    /// The number of attempts in which the subtest finished.
     attempts: usize,
-    /// Whether it was not as expected, or missing.
+    /// Whether the subtest had an unexpected result or was missing.
     is_unexpected: bool,
-    /// Whether it needs a line even if it has not failed.
+    /// Whether the subtest needs a line even if it did not fail.
     keeps_line: bool,
 }
 
-impl EndedSubtest {
+impl SubtestResult {
     fn has_failed(&self) -> bool {
         self.statuses.iter().any(|status| status.is_failure())
     }
@@ -30,53 +30,55 @@ impl EndedSubtest {
     }
 }
 
-/// How the subtests of one file have ended, in all its attempts.
+/// The results of one file's subtests across all attempts.
 #[derive(Default)]
-pub struct EndedSubtests {
-    /// The subtests by their labels. The order of these is that of the lines.
-    by_label: BTreeMap<String, EndedSubtest>,
+pub struct SubtestResults {
+    /// The subtests by label, which is also the order of their lines.
+    by_label: BTreeMap<String, SubtestResult>,
     attempts: usize,
-    /// Whether the file may get further than when its lines were given [`MISSING_WORD`].
-    may_get_further: bool,
+    /// Whether the file may now reach subtests whose lines are marked with [`MISSING_WORD`].
+    may_reach_more: bool,
 }
 
-impl EndedSubtests {
+impl SubtestResults {
     /// Adds the results of an attempt.
     pub fn add(&mut self, attempt: &TestReport) {
         let Some(subtests) = attempt.subtests() else {
             return;
         };
         self.attempts += 1;
-        self.may_get_further |= !is_known_to_be_cut(attempt, subtests);
-        for result in &subtests.results {
-            let ended = self.by_label.entry(result.label()).or_default();
-            ended.statuses.insert(result.status);
-            ended.attempts += 1;
-            ended.is_unexpected |= !result.as_expected;
+        self.may_reach_more |= !is_known_crash_or_timeout(attempt, subtests);
+        for subtest in &subtests.results {
+            let result = self.by_label.entry(subtest.label()).or_default();
+            result.statuses.insert(subtest.status);
+            result.attempts += 1;
+            result.is_unexpected |= !subtest.as_expected;
         }
         for label in &subtests.missing {
-            let ended = self.by_label.entry(label.clone()).or_default();
-            ended.is_unexpected = true;
-            // One slow machine must not erase what people have noted about the subtests that it has not reached.
-            // But a line for the harness would excuse the next error.
-            let is_of_harness =
+            let result = self.by_label.entry(label.clone()).or_default();
+            result.is_unexpected = true;
+            // One slow machine must not erase the entries for subtests that it did not reach. A
+            // line for the harness is removed, though, since it would mask the next error.
+            let is_harness_result =
                 label == HARNESS_WORD || label.starts_with(&format!("\"{ERROR_PREFIX}"));
-            ended.keeps_line |= !subtests.is_complete() && !is_of_harness;
+            result.keeps_line |= !subtests.is_complete() && !is_harness_result;
         }
-        // The last subtest shows how far the file gets. Without it, a known error would excuse an earlier one.
+        // Keep a line for the last subtest, to record how far the file ran. Without it, a known
+        // error would mask a new error that occurs earlier.
         if let Some(last) = subtests.named().last()
             && !subtests.is_complete()
         {
-            let ended = self.by_label.entry(last.label()).or_default();
-            ended.keeps_line = true;
-            ended.is_unexpected |= !attempt.as_expected;
+            let result = self.by_label.entry(last.label()).or_default();
+            result.keeps_line = true;
+            result.is_unexpected |= !attempt.as_expected;
         }
         if let Some(expected) = attempt.case.as_ref().and_then(|case| case.judge.subtests()) {
             self.keep_overriding_lines(subtests, &expected.rules);
         }
     }
 
-    /// Keeps the lines of the surprises that several rules are about: without its line, the next rule would count.
+    /// Keeps the line of an unexpected result that matches several rules. If it were removed, the
+    /// next rule would apply.
     fn keep_overriding_lines(&mut self, subtests: &Subtests, rules: &[SubtestRule]) {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for rule in rules {
@@ -89,81 +91,83 @@ impl EndedSubtests {
                 .filter(|rule| rule.matches(result.name.as_deref()));
             *counts.entry(result.label()).or_default() += matching.count();
         }
-        for (label, ended) in &mut self.by_label {
-            ended.keeps_line |=
-                ended.is_unexpected && counts.get(label).is_some_and(|count| *count > 1);
+        for (label, result) in &mut self.by_label {
+            result.keeps_line |=
+                result.is_unexpected && counts.get(label).is_some_and(|count| *count > 1);
         }
     }
 
     /// Whether any subtest was not as expected.
     pub fn has_unexpected(&self) -> bool {
-        self.by_label.values().any(|ended| ended.is_unexpected)
+        self.by_label.values().any(|result| result.is_unexpected)
     }
 
     /// Whether an update may change any line.
     pub fn may_change_lines(&self) -> bool {
-        self.may_get_further || self.has_unexpected()
+        self.may_reach_more || self.has_unexpected()
     }
 
     /// Whether any subtest did not pass.
     pub fn has_failures(&self) -> bool {
-        self.by_label.values().any(EndedSubtest::has_failed)
+        self.by_label.values().any(SubtestResult::has_failed)
     }
 
-    /// Returns the line of a subtest. One that has never ended keeps the statuses `before`.
+    /// Returns the line for a subtest. A subtest that never finished keeps the statuses in
+    /// `before`.
     fn line(&self, test: &str, label: &str, before: &[SubtestStatus]) -> String {
-        let ended = &self.by_label[label];
-        let mut statuses = Vec::from_iter(ended.statuses.iter().copied());
+        let result = &self.by_label[label];
+        let mut statuses = Vec::from_iter(result.statuses.iter().copied());
         if statuses.is_empty() {
             statuses = before.to_vec();
         }
-        written_line(test, label, &statuses, ended.attempts < self.attempts)
+        written_line(test, label, &statuses, result.attempts < self.attempts)
     }
 
     /// Returns the lines of a new list, where the file is called `test`.
     pub fn new_lines(&self, test: &str) -> Vec<String> {
         let listed = self.by_label.iter();
-        let listed = listed.filter(|(_, ended)| ended.needs_line() && ended.attempts > 0);
+        let listed = listed.filter(|(_, result)| result.needs_line() && result.attempts > 0);
         listed
             .map(|(label, _)| self.line(test, label, &[]))
             .collect()
     }
 
-    /// Changes the lines of a list that have these numbers, from 1, if they are about surprises. A line that is no longer
-    /// needed becomes `None`. Returns the lines to add.
+    /// Updates the lines with the given 1-based `numbers` if they refer to unexpected results. A
+    /// line that is no longer needed becomes `None`. Returns the lines to add.
     pub fn update(
         &self,
         test: &str,
         lines: &mut [Option<Vec<u8>>],
         numbers: &[usize],
     ) -> Vec<String> {
-        let surprises = self
+        let unexpected = self
             .by_label
             .iter()
-            .filter(|(_, ended)| ended.is_unexpected);
-        let mut unlisted: BTreeSet<&String> = surprises.map(|(label, _)| label).collect();
+            .filter(|(_, result)| result.is_unexpected);
+        let mut unlisted: BTreeSet<&String> = unexpected.map(|(label, _)| label).collect();
         for number in numbers {
             let Some(line) = number.checked_sub(1).and_then(|index| lines.get_mut(index)) else {
                 continue;
             };
             let text = String::from_utf8_lossy(line.as_deref().unwrap_or_default()).into_owned();
-            // The list may have changed since the tree has read it, so the line is read again.
+            // The list may have changed since it was loaded, so parse the line again.
             let Some((name, rule, comment)) = parts_of(&text) else {
                 continue;
             };
             let label = rule.label();
-            // A line that names the file, or no variant, is also about other variants, so it is overridden instead.
+            // A line that spells the test differently or omits the variant may also cover other
+            // variants, so leave it alone and add an overriding line instead.
             if name != test && name != format!("{test} ({DEFAULT_VARIANT})") {
                 continue;
             }
-            let Some(ended) = self.by_label.get(&label) else {
+            let Some(result) = self.by_label.get(&label) else {
                 continue;
             };
-            if ended.is_unexpected {
+            if result.is_unexpected {
                 let changed = self.line(name, &label, &rule.statuses) + comment;
-                *line = ended.needs_line().then(|| changed.into_bytes());
+                *line = result.needs_line().then(|| changed.into_bytes());
                 unlisted.remove(&label);
-            } else if self.may_get_further && !rule.must_match && ended.attempts == self.attempts {
+            } else if self.may_reach_more && !rule.must_match && result.attempts == self.attempts {
                 // The subtest is reached again, so it must not vanish unnoticed from now on.
                 let changed = written_line(name, &label, &rule.statuses, false) + comment;
                 *line = Some(changed.into_bytes());
@@ -174,21 +178,27 @@ impl EndedSubtests {
     }
 }
 
-/// Whether a file has crashed or timed out as its list says. How far it gets before that depends on the machine.
-fn is_known_to_be_cut(attempt: &TestReport, subtests: &Subtests) -> bool {
+/// Whether a file crashed or timed out as its list expects. In that case, the number of subtests
+/// that it reaches depends on the machine.
+fn is_known_crash_or_timeout(attempt: &TestReport, subtests: &Subtests) -> bool {
     let is_allowed = |case: &TestCase| case.expectation.allows(subtests.process);
     subtests.process != Outcome::Pass && attempt.case.as_ref().is_some_and(is_allowed)
 }
 
-fn written_line(test: &str, label: &str, statuses: &[SubtestStatus], may_lack: bool) -> String {
+fn written_line(
+    test: &str,
+    label: &str,
+    statuses: &[SubtestStatus],
+    may_be_missing: bool,
+) -> String {
     let mut words = Vec::from_iter(statuses.iter().copied().map(SubtestStatus::as_str));
-    if may_lack {
+    if may_be_missing {
         words.push(MISSING_WORD);
     }
     format!("{test} {SEPARATOR} {label} {}", words.join(" "))
 }
 
-/// Returns the test with its variant, the rule and the comment of a line about subtests.
+/// Splits a subtest line into the test (with its variant), the rule and the comment.
 fn parts_of(line: &str) -> Option<(&str, SubtestRule, &str)> {
     let line = line.trim_start();
     let name = name_and_variant_in(line)?;

@@ -1,4 +1,5 @@
-//! TAP 13 as Node's `tools/test.py` writes it, for Jenkins and `tap2junit`: `-p tap` and `--logfile`.
+//! TAP 13 as Node's `tools/test.py` writes it, for Jenkins and `tap2junit`: `-p tap` and
+//! `--logfile`.
 
 use std::fmt::Write as _;
 use std::io::Write;
@@ -10,13 +11,14 @@ use crate::text::format::clause;
 use crate::text::printable::{on_one_line, printable};
 use crate::text::stream::Console;
 
-/// The number of results that wait for the plan. If listing takes longer, the plan comes last, which TAP allows.
+/// The maximum number of results buffered while waiting for the plan. If listing takes longer, the
+/// plan is written last, which TAP allows.
 const MAX_HELD: u64 = 1000;
 
 /// A reporter that writes one test point for each verdict.
 pub struct Tap {
     write: Box<dyn FnMut(&str)>,
-    /// What waits for the plan; `None` once it is written or put off.
+    /// Output buffered until the plan is known. `None` once the plan has been written or deferred.
     held: Option<String>,
     has_plan: bool,
     done: u64,
@@ -64,16 +66,18 @@ impl Tap {
         self.release(None);
         match end.conclusion().incomplete_because() {
             Some(gaps) => {
-                // Some readers, such as tap2junit, look only at test points.
+                // Some readers, such as tap2junit, look only at test points, so add a failing one
+                // as well as bailing out.
                 let number = self.done + 1;
                 let gaps = on_one_line(&gaps);
                 self.add(&format!(
-                    "not ok {number} every test has a verdict\nBail out! {gaps}\n"
+                    "not ok {number} every test has a result\nBail out! {gaps}\n"
                 ));
             }
             None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
             None => {
-                // The plan counts the tests that a repetition had no time for.
+                // The plan includes repetitions that there was no time to run, so report them as
+                // skipped.
                 for number in (self.done + 1..).take(end.not_run.len()) {
                     self.add(&format!("ok {number} # skip no time was left\n"));
                 }
@@ -150,7 +154,7 @@ fn details(severity: &str, attempt: &TestReport) -> String {
     {
         let _ = writeln!(text, "  exitcode: {code}");
     }
-    // A first line of our own: YAML takes the indentation of the block from it.
+    // Always write a first line, since YAML derives the block's indentation from it.
     let first = match attempt.outcome {
         Outcome::Timeout => "timeout",
         _ => attempt
@@ -167,11 +171,12 @@ fn details(severity: &str, attempt: &TestReport) -> String {
         attempt.difference.as_deref().unwrap_or_default(),
         String::from_iter(printed)
     );
-    // YAML does not allow these.
+    // YAML does not allow these noncharacters, so replace them.
     let stack = stack.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
-    // Node writes `|-`, which prove cannot read.
+    // Use `|` rather than Node's `|-`, which Perl's `prove` cannot read.
     text.push_str("  stack: |\n");
-    // YAML ends lines at all of these.
+    // YAML treats all of these characters as line breaks, so the text after each one must be
+    // indented.
     for line in stack
         .trim_end()
         .replace("\r\n", "\n")

@@ -1,11 +1,14 @@
-//! The small logs of V8's own runner, in its formats.
+//! The auxiliary logs of V8's upstream runner, in the same formats.
 //!
-//! - `--ci-test-completion`: one line per verdict, written at once, so that whoever kills the run sees how far it was.
-//! - `--log-test-schedule`: when each attempt began and ended (V8 13.8 indicators.py: `TestScheduleIndicator`).
-//! - `--flakiness-results`: the outcome of each attempt, in version 3 of Chromium's JSON format for test results
-//!   (`FlakinessTestProgressIndicator`): flat, with names of the form `suite/name variant`.
-//! - `--log-system-memory`: the memory in use, sampled five times a second, with one line every two seconds (V8 13.8
-//!   process_utils.py: `PSUtilProcessLogger.log_system_memory`).
+//! - `--ci-test-completion`: one line per verdict, written immediately, so that a killed run shows
+//!   how far it got.
+//! - `--log-test-schedule`: when each attempt began and ended (V8 13.8 indicators.py:
+//!   `TestScheduleIndicator`).
+//! - `--flakiness-results`: the outcome of each attempt, in version 3 of Chromium's JSON format for
+//!   test results (`FlakinessTestProgressIndicator`): flat, with names of the form
+//!   `suite/name variant`.
+//! - `--log-system-memory`: the memory in use, sampled five times a second, with one line every two
+//!   seconds (V8 13.8 process_utils.py: `PSUtilProcessLogger.log_system_memory`).
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -22,7 +25,7 @@ use super::{LineLog, ReportFile, ReportLog};
 use crate::text::format::clause;
 use crate::text::printable::on_one_line;
 
-/// A reporter that appends to a file.
+/// The reporter for `--ci-test-completion`.
 pub struct Completion {
     log: LineLog,
 }
@@ -44,8 +47,8 @@ impl Reporter for Completion {
     }
 }
 
-/// Formats `mjsunit/a default: pass`, as V8 does. A test that ran several times has all attempts, as in V8 since 9.3:
-/// `mjsunit/a default: FAIL PASS`.
+/// Formats `mjsunit/a default: pass`, as V8 does. For a test that ran several times, lists all
+/// attempts, as in V8 since 9.3: `mjsunit/a default: FAIL PASS`.
 fn completion_line(report: &TestReport) -> String {
     let word = |attempt: &TestReport, pass| match attempt.outcome {
         Outcome::Skip => "SKIP",
@@ -71,7 +74,7 @@ fn completion_line(report: &TestReport) -> String {
     )
 }
 
-/// A reporter that writes to a file.
+/// The reporter for `--log-test-schedule`.
 pub struct Schedule {
     log: LineLog,
 }
@@ -95,14 +98,14 @@ impl Reporter for Schedule {
     }
 }
 
-/// Formats `mjsunit/a default: FAIL (1700000000.250000:1700000001.500000)`: V8's name of the outcome, and seconds since
-/// 1970. `None` if no process ran. A peer's clock is not used: a test on a peer ended when its result arrived.
+/// Formats `mjsunit/a default: FAIL (1700000000.250000:1700000001.500000)`: V8's name for the
+/// outcome, and Unix timestamps. Returns `None` if no process ran. Peers' clocks are not used: a
+/// remote test is considered finished when its result arrives.
 fn schedule_line(report: &TestReport, now: SystemTime) -> Option<String> {
     let output = report.output.as_ref()?;
-    let start = output.started.map_or_else(
-        || since_1970(now).saturating_sub(output.duration),
-        since_1970,
-    );
+    let start = output
+        .started
+        .map_or_else(|| unix_time(now).saturating_sub(output.duration), unix_time);
     let word = match report.outcome {
         Outcome::Skip => "SKIP",
         _ if report.as_expected => "PASS",
@@ -121,15 +124,15 @@ fn seconds(since: Duration) -> String {
     format!("{}.{:06}", since.as_secs(), since.subsec_micros())
 }
 
-/// Returns the Unix time in whole microseconds, no finer than in the event log.
-fn since_1970(time: SystemTime) -> Duration {
+/// Returns the Unix time in whole microseconds, matching the precision of the event log.
+fn unix_time(time: SystemTime) -> Duration {
     let since = time
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
     Duration::new(since.as_secs(), since.subsec_micros() * 1000)
 }
 
-/// A reporter that collects and writes the results.
+/// The reporter for `--flakiness-results`.
 pub struct Flakiness {
     file: ReportFile,
     document: FlakinessJson,
@@ -153,7 +156,7 @@ struct Test {
 #[derive(Default, Serialize)]
 struct FlakinessJson {
     interrupted: bool,
-    /// Number of tests by the outcome that counts.
+    /// The number of tests by final outcome.
     num_failures_by_type: BTreeMap<&'static str, u64>,
     path_delimiter: char,
     /// When the run started.
@@ -218,11 +221,11 @@ impl Reporter for Flakiness {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::RunStarted(_) => {
-                self.document.seconds_since_epoch = since_1970(event.at).as_micros() as f64 / 1e6;
+                self.document.seconds_since_epoch = unix_time(event.at).as_micros() as f64 / 1e6;
             }
             EventKind::Finished(report) => self.note(report),
             EventKind::RunFinished(end) => {
-                // The format's word for results that are incomplete, whatever the reason.
+                // The format uses `interrupted` for incomplete results, whatever the reason.
                 self.document.interrupted = !end.conclusion().gaps.is_empty();
                 self.file.write_json(&self.document);
             }
@@ -236,15 +239,16 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Number of samples per line.
 const SAMPLES_PER_LINE: usize = 10;
 
-/// A reporter that writes the log on a separate thread until the run ends.
+/// The reporter for `--log-system-memory`. Writes the log on a separate thread until the run
+/// finishes.
 pub struct SystemMemory {
-    /// Dropping it ends the thread.
-    going: Option<Sender<()>>,
+    /// Dropping this stops the thread.
+    keep_alive: Option<Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl SystemMemory {
-    /// Returns true if this system reports its memory in use.
+    /// Whether this system reports its memory usage.
     pub fn is_known() -> bool {
         machine::memory_in_use().is_ok()
     }
@@ -252,27 +256,28 @@ impl SystemMemory {
     /// Starts to write to `file`.
     ///
     /// # Errors
-    /// The system does not report its memory, or no thread can be started.
+    /// Fails if the system does not report its memory usage, or the thread cannot be spawned.
     pub fn start(file: ReportLog) -> io::Result<Self> {
         machine::memory_in_use()?;
-        let (going, over) = mpsc::channel();
+        let (keep_alive, stopped) = mpsc::channel();
         let log = move || {
-            let wait = || over.recv_timeout(SAMPLE_INTERVAL) != Err(RecvTimeoutError::Disconnected);
+            let wait =
+                || stopped.recv_timeout(SAMPLE_INTERVAL) != Err(RecvTimeoutError::Disconnected);
             if let Err(error) = log_memory(file, wait) {
                 notice!(
-                    "runner: cannot write the file of --log-system-memory: {error}; the run continues"
+                    "runner: cannot write the --log-system-memory file: {error}; the run continues"
                 );
             }
         };
         let thread = thread::Builder::new().name("memory".into()).spawn(log)?;
         Ok(Self {
-            going: Some(going),
+            keep_alive: Some(keep_alive),
             thread: Some(thread),
         })
     }
 
     fn end(&mut self) {
-        self.going = None;
+        self.keep_alive = None;
         if let Some(thread) = self.thread.take() {
             // The thread has reported its errors itself.
             let _ = thread.join();
@@ -296,26 +301,26 @@ impl Drop for SystemMemory {
 
 /// Samples and writes until `wait` returns false.
 fn log_memory(mut file: impl Write, mut wait: impl FnMut() -> bool) -> io::Result<()> {
-    let mut looks = Vec::with_capacity(SAMPLES_PER_LINE);
+    let mut samples = Vec::with_capacity(SAMPLES_PER_LINE);
     let mut going = true;
     while going {
-        looks.push(machine::memory_in_use()?);
+        samples.push(machine::memory_in_use()?);
         going = wait();
-        if looks.len() >= SAMPLES_PER_LINE || !going {
-            file.write_all(memory_line(Utc::now(), &looks).as_bytes())?;
-            looks.clear();
+        if samples.len() >= SAMPLES_PER_LINE || !going {
+            file.write_all(memory_line(Utc::now(), &samples).as_bytes())?;
+            samples.clear();
         }
     }
     Ok(())
 }
 
 /// Formats `2026-11-30 18:07:00.123456 - 35.1%, 35.0%`.
-fn memory_line(now: DateTime<Utc>, looks: &[f64]) -> String {
-    let looks: Vec<String> = looks.iter().map(|used| format!("{used:.1}%")).collect();
+fn memory_line(now: DateTime<Utc>, samples: &[f64]) -> String {
+    let samples: Vec<String> = samples.iter().map(|used| format!("{used:.1}%")).collect();
     format!(
         "{} - {}\n",
         now.format("%Y-%m-%d %H:%M:%S%.6f"),
-        looks.join(", ")
+        samples.join(", ")
     )
 }
 
@@ -387,7 +392,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn ten_looks_make_a_line_and_the_rest_one_at_the_end() {
+    fn ten_samples_make_a_line_and_the_rest_one_at_the_end() {
         let mut written = Vec::new();
         let mut left = 25;
         log_memory(&mut written, || {
@@ -396,7 +401,7 @@ mod tests {
         })
         .unwrap();
         let text = String::from_utf8(written).unwrap();
-        let looks: Vec<usize> = text.lines().map(|line| line.matches('%').count()).collect();
-        assert_eq!(looks, [10, 10, 5]);
+        let samples: Vec<usize> = text.lines().map(|line| line.matches('%').count()).collect();
+        assert_eq!(samples, [10, 10, 5]);
     }
 }

@@ -1,4 +1,5 @@
-//! `--wptreport`: the results of the Web Platform Tests in the format of wpt.fyi (`wptrunner`'s `formatters/wptreport.py`).
+//! `--wptreport`: the results of the Web Platform Tests in the format of wpt.fyi (`wptrunner`'s
+//! `formatters/wptreport.py`).
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -51,7 +52,7 @@ impl WptReport {
     }
 }
 
-/// Returns the URL by which WPT knows a test: `/url/a.any.html?1-10`.
+/// Returns a test's WPT URL, such as `/url/a.any.html?1-10`.
 fn url_of(name: &str) -> String {
     let (stem, variant) = split_variant(name);
     format!("/{stem}.html{variant}")

@@ -1,4 +1,5 @@
-//! Makes the HTML report and the trace of a run from its log. The log may be anybody's, and is only shown.
+//! Builds the HTML report and the trace of a run from its log. The log is untrusted and is only
+//! displayed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -7,20 +8,21 @@ use flotilla_messages::Reporter;
 
 use super::{AboutRun, HtmlReport, PageChanges};
 use crate::console::matrix::Matrix;
-use crate::diff::{ChangedTest, Difference, NamedTest, Results, Seen};
+use crate::diff::{ChangedTest, Difference, NamedTest, RecordedResult, Results};
 use crate::files::conformance::Scorer;
 use crate::html::timeline::{Timeline, trace};
 use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use crate::results::context::Context;
 use crate::text::format::{clause, command_line, time};
 
-/// The number of earlier runs that are read to tell since when tests fail.
+/// The number of previous runs that are read to determine when tests started failing.
 const MAX_EARLIER_RUNS: usize = 10;
 
-/// Returns the HTML report of a run. It is compared with `against`, or else with an earlier run in `store`.
+/// Returns the HTML report of a run, compared with `against` or otherwise with a previous run in
+/// `store`.
 ///
 /// # Errors
-/// One of the two logs is damaged.
+/// Fails if either log is corrupt.
 pub fn page_of(
     mut reader: RunReader,
     against: Option<RunReader>,
@@ -59,14 +61,14 @@ pub fn page_of(
         changes,
         matrix,
     };
-    // A log that was played has an end, if only one that says that it has none.
+    // Playing a log always produces an end event, even if the log is truncated.
     Ok(report.file(&*reader.cases(), about).unwrap_or_default())
 }
 
 /// Returns the timeline of a run for Perfetto.
 ///
 /// # Errors
-/// The log is damaged.
+/// Fails if the log is corrupt.
 pub fn trace_of(mut reader: RunReader) -> Result<String, RecordError> {
     let mut timeline = timeline(&reader);
     reader.play(&mut |event| timeline.event(event))?;
@@ -102,11 +104,11 @@ fn warn_if_unfinished(reader: &RunReader) {
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
     let info = reader.info();
     let command = command_line(info.argv.iter().map(|word| os_string(word)));
-    let parts = format!("{} runs; what follows is about the first", info.merged);
+    let parts = format!("{} runs; the details below are from the first", info.merged);
     let merged = (info.merged > 1).then_some(("Merged", parts));
     let own = [
         ("Command", command),
-        ("Tree", info.root.clone()),
+        ("Checkout", info.root.clone()),
         ("Commit", info.commit.clone().unwrap_or_default()),
         ("Machine", info.machine.clone()),
         ("Runner", info.version.clone()),
@@ -128,7 +130,7 @@ fn at_commit(reader: &RunReader) -> String {
     clause(" at ", commit.map(|commit| format!("{commit:.10}")), "")
 }
 
-/// Returns the runs of the same configuration that have ended before this one, the latest first.
+/// Returns the finished runs with the same configuration that precede this one, newest first.
 fn earlier_runs<'a>(
     store: &'a RecordStore,
     reader: &'a RunReader,
@@ -148,7 +150,8 @@ fn earlier_runs<'a>(
         })
 }
 
-/// Finds the run to compare with. The same command line comes first: runs in between often are of a few tests only.
+/// Finds the run to compare with. Prefers the same command line, since runs in between often cover
+/// only a few tests.
 fn predecessor(store: &RecordStore, reader: &RunReader) -> Option<RunReader> {
     if reader.state() != RunState::Finished {
         return None;
@@ -157,15 +160,16 @@ fn predecessor(store: &RecordStore, reader: &RunReader) -> Option<RunReader> {
         .max_by_key(|other| (other.info().argv == reader.info().argv, other.number()))
 }
 
-/// Returns for each failed test that earlier runs know since when it fails, by its path and variation.
+/// Describes when each failed test started failing, according to previous runs. Keyed by path and
+/// variation.
 fn failing_since(
     store: &RecordStore,
     reader: &RunReader,
     results: &Results,
 ) -> HashMap<(String, String), String> {
-    let has_failed = |test: &&NamedTest| matches!(results.seen(test), Seen::Verdict(it) if it.is_failure() && !it.as_expected);
+    let has_failed = |test: &&NamedTest| matches!(results.seen(test), RecordedResult::Verdict(it) if it.is_failure() && !it.as_expected);
     let label = |run: &RunReader| format!("{}{}", run_title(run), at_commit(run));
-    // Each test is followed back until it passes. Until then, this has the first run in which it failed.
+    // Trace each test back until it passes. The value is the earliest failing run found so far.
     let mut open: BTreeMap<&NamedTest, Option<String>> = results
         .ran()
         .filter(has_failed)
@@ -179,21 +183,21 @@ fn failing_since(
         let then = match Results::from_run(&mut earlier) {
             Ok(then) => then,
             Err(error) => {
-                log::debug!("an earlier run is left out: {error}");
+                log::debug!("skipping an earlier run: {error}");
                 continue;
             }
         };
         let run = label(&earlier);
         open.retain(|test, first| {
-            let Seen::Verdict(verdict) = then.seen(test) else {
+            let RecordedResult::Verdict(verdict) = then.seen(test) else {
                 return true;
             };
             let text = match first {
                 _ if verdict.is_failure() => {
-                    format!("Fails at least since {}.", first.insert(run.clone()))
+                    format!("Failing since at least {}.", first.insert(run.clone()))
                 }
-                Some(first) => format!("Fails since {first}. Last passed in {run}."),
-                None => format!("Fails for the first time. Last passed in {run}."),
+                Some(first) => format!("Failing since {first}. Last passed in {run}."),
+                None => format!("New failure. Last passed in {run}."),
             };
             since.insert((test.name.clone(), test.variant.clone()), text);
             verdict.is_failure()
@@ -206,13 +210,13 @@ fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, Rec
     let before = Results::from_run(&mut earlier)?;
     let mut difference = Difference::between(&before, results);
     if difference.is_partial {
-        // A test that only one of the runs has selected or reached has not changed.
+        // A test that only one of the runs selected or reached does not count as a change.
         difference
             .newly_failing
-            .retain(|failing| before.seen(&failing.test) != Seen::NotRun);
+            .retain(|failing| before.seen(&failing.test) != RecordedResult::NotRun);
         difference
             .new_tests
-            .retain(|test| before.seen(test) != Seen::NotRun);
+            .retain(|test| before.seen(test) != RecordedResult::NotRun);
         difference.not_run_any_more.clear();
     }
     difference

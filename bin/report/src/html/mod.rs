@@ -1,9 +1,9 @@
-//! The HTML report of a recorded run: one file that works offline.
+//! The HTML report of a recorded run: a single file that works offline.
 //!
-//! [`HtmlReport`] collects what the page shows from the events. All that comes from the run ends up in one block of JSON,
-//! which `page/model.js` reads: what exists once for each test or attempt is a row of numbers, texts are indices into one
-//! table, and times are microseconds. Budgets keep the file small even if all tests fail. Its policy lets nothing run or
-//! load but the embedded script and styles.
+//! [`HtmlReport`] collects the page's data from the events and embeds it as one block of JSON,
+//! which `page/model.js` reads. Each test and attempt is a row of numbers, strings are indices into
+//! a shared table, and times are in microseconds. Size budgets keep the file small even if every
+//! test fails. The content security policy allows only the embedded script and styles.
 
 pub mod from_record;
 #[cfg(test)]
@@ -34,25 +34,26 @@ use crate::results::summary::summary_line;
 use crate::text::format::{counted, sentence};
 use crate::text::printable::{on_one_line, printable};
 
-/// Bytes for the evidence of failures. With the next one, it keeps 80,000 tests below 15 MB even if all fail.
-const FOR_EVIDENCE: usize = 3_000_000;
-/// Bytes for the messages in lists; equal ones count once.
-const FOR_MESSAGES: usize = 1_000_000;
-/// The most characters of such a message.
+/// The byte budget for failure details. Together with [`MESSAGE_BUDGET_BYTES`], it keeps 80,000
+/// tests below 15 MB even if all fail.
+const EVIDENCE_BUDGET_BYTES: usize = 3_000_000;
+/// The byte budget for messages in lists. Duplicates are only counted once.
+const MESSAGE_BUDGET_BYTES: usize = 1_000_000;
+/// The maximum length of a message in a list, in characters.
 const MAX_MESSAGE_CHARS: usize = 300;
 
-/// What the page says about a run besides its events.
+/// Information about a run that does not come from its events.
 #[derive(Debug)]
 pub struct AboutRun {
-    /// Which run it is, such as `run 12 of 2026-11-30 18:07 UTC`.
+    /// The run's title, such as `run 12 of 2026-11-30 18:07 UTC`.
     pub title: String,
     /// What was tested, such as `v8 at 1a2b3c4d5e`.
     pub project: String,
-    /// Since when failed tests fail, by their paths and variations.
+    /// When each failed test started failing, keyed by path and variation.
     pub since: HashMap<(String, String), String>,
-    /// Names and values for the foot of the page.
+    /// Names and values for the page's footer.
     pub facts: Vec<(&'static str, String)>,
-    /// How far it is. Unless it has finished, its last event is made up.
+    /// The run's state. Unless the run has finished, its last event is synthesised.
     pub state: RunState,
     /// The differences from an earlier run.
     pub changes: Option<PageChanges>,
@@ -86,15 +87,16 @@ impl HtmlReport {
             header: RunHeader::default(),
             tests: Vec::new(),
             evidence: Vec::new(),
-            evidence_budget: PageBudget(FOR_EVIDENCE),
+            evidence_budget: PageBudget(EVIDENCE_BUDGET_BYTES),
             causes: Vec::new(),
             messages: HashSet::new(),
-            message_budget: PageBudget(FOR_MESSAGES),
+            message_budget: PageBudget(MESSAGE_BUDGET_BYTES),
             end: None,
         }
     }
 
-    /// Returns the HTML file; `None` before the run's last event. `cases` names the tests without a verdict.
+    /// Returns the HTML file, or `None` before the run's last event. `cases` provides the tests
+    /// without a verdict.
     pub fn file(mut self, cases: &dyn Cases, about: AboutRun) -> Option<String> {
         let (end, elapsed) = self.end?;
         if let Some(scorer) = &mut self.scorer {
@@ -146,11 +148,12 @@ impl HtmlReport {
         ))
     }
 
-    /// Returns a message for the lists; nothing if it is a new one and their budget is used up.
-    fn affordable(&mut self, message: &str) -> String {
+    /// Charges a list message to the budget and returns it. Returns an empty string if it is new
+    /// and the budget is exhausted.
+    fn budgeted_message(&mut self, message: &str) -> String {
         let mut message = untrusted_text(shown(message), MAX_MESSAGE_CHARS);
         if !self.messages.contains(&message) {
-            message = self.message_budget.buy(|| message).unwrap_or_default();
+            message = self.message_budget.spend(|| message).unwrap_or_default();
             self.messages.insert(message.clone());
         }
         message
@@ -163,7 +166,7 @@ impl HtmlReport {
         if report.failed_attempts().next().is_some() {
             let of = |attempt| {
                 self.evidence_budget
-                    .buy(|| AttemptEvidence::new(attempt, &self.context))
+                    .spend(|| AttemptEvidence::new(attempt, &self.context))
             };
             let attempts: Option<Vec<_>> = report
                 .refuted
@@ -176,10 +179,10 @@ impl HtmlReport {
                 .extend(attempts.map(|attempts| (report.test, attempts)));
         }
         if !report.as_expected {
-            let cause = self.affordable(&failure::cause(report));
+            let cause = self.budgeted_message(&failure::cause(report));
             self.causes.push((report.test, report.name.clone(), cause));
         }
-        let message = self.affordable(&message(report));
+        let message = self.budgeted_message(&message(report));
         let verdict = if report.flaky() {
             "FLAKY"
         } else {
@@ -226,14 +229,14 @@ fn counts(summary: &Summary) -> Value {
         "skipped": summary.skipped,
         "passed": counts.passed(),
         "unexpected_pass": counts.passed_unexpectedly,
-        "expected_failure": counts.failed_as_expected,
+        "expected_failure": counts.known_failures,
         "failed": counts.failed(),
         "infra_error": counts.infra_errors,
         "not_run": summary.not_run.saturating_sub(counts.infra_errors),
     })
 }
 
-/// Returns what is remarkable about a test; for most tests nothing.
+/// Returns any remarks about a test. Empty for most tests.
 fn message(report: &TestReport) -> String {
     let first = match report.earlier.first() {
         Some(first) if report.flaky() => first,
@@ -271,7 +274,7 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
     {
         let (category, verdict, message) = match end.infra_error(id) {
             Some(reason) => ("infra_error", "ERROR", reason),
-            None => ("not_run", "", "has no verdict"),
+            None => ("not_run", "", "has no result"),
         };
         tests.push(PageTest {
             id: Some(id),
@@ -292,7 +295,8 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
     }
 }
 
-/// Returns the verdict on a run: a tone of `base.css`, and a few words. A run that fails is always bad.
+/// Returns the run's headline: a tone class from `base.css`, and a short message. A failing run
+/// always has the tone `bad`.
 fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
     match about.state {
         RunState::Running => return ("warn", "The run was still in progress".into()),
@@ -318,18 +322,18 @@ fn headline(end: &RunEnd, about: &AboutRun) -> (&'static str, String) {
     } else if counts.passed() == counts.finished() {
         ("good", tests(counts.passed(), "passed"))
     } else {
-        ("good", tests(counts.finished(), "ended as expected"))
+        ("good", tests(counts.finished(), "ran as expected"))
     }
 }
 
-/// Returns why the report lacks tests, if it does.
+/// Returns a warning if the report is missing tests.
 fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
     if about.state != RunState::Finished {
         return Some("This report shows only the recorded part of the run.".into());
     }
     let gaps = end.conclusion().incomplete_because()?;
     Some(sentence(&format!(
-        "This report lacks tests: {}",
+        "This report is incomplete: {}",
         shown(&gaps)
     )))
 }
@@ -360,12 +364,14 @@ fn conformance(scores: &Scores) -> Option<Value> {
     }))
 }
 
-/// The most bytes of a stream, and characters of another text, so that no test uses up the budget of all.
+/// The maximum bytes per stream, and characters per other string, so that one test cannot exhaust
+/// the budget.
 const MAX_EVIDENCE_TEXT: usize = 64_000;
-/// The most subtests of one attempt. Its message counts all.
+/// The maximum number of subtests shown per attempt. Its message still counts all of them.
 const MAX_SUBTEST_ROWS: usize = 200;
 
-/// The evidence of one attempt. Its texts are printable, but the streams keep their colours.
+/// The failure details of one attempt. All strings are sanitised, but the streams keep their
+/// colours.
 #[derive(Debug, Serialize)]
 struct AttemptEvidence {
     title: String,
@@ -383,7 +389,7 @@ struct AttemptEvidence {
 }
 
 impl AttemptEvidence {
-    /// Takes the evidence from the report of an attempt.
+    /// Extracts the details from the report of an attempt.
     pub fn new(attempt: &TestReport, context: &Context) -> Self {
         let text = |text: &[u8]| untrusted_lines(&*printable(text, false), MAX_EVIDENCE_TEXT);
         let stream = |which: fn(&Output) -> &Captured| {
@@ -391,7 +397,7 @@ impl AttemptEvidence {
             captured.cut_to(MAX_EVIDENCE_TEXT);
             (!captured.bytes.is_empty()).then(|| failure::shown_stream(&captured, true))
         };
-        // The first line of a difference is a title.
+        // The first line of a diff is a title.
         let difference = attempt
             .difference
             .as_ref()
@@ -437,25 +443,26 @@ impl AttemptEvidence {
     }
 }
 
-/// The number of bytes of the file that are left for one purpose.
+/// The number of bytes remaining for one kind of content.
 #[derive(Debug)]
 struct PageBudget(pub usize);
 
 impl PageBudget {
-    /// Makes a value and pays for it, unless the budget is used up. The last value may exceed it.
-    fn buy<T: Serialize>(&mut self, make: impl FnOnce() -> T) -> Option<T> {
+    /// Creates a value and deducts its size, unless the budget is exhausted. The last value may
+    /// exceed the budget.
+    fn spend<T: Serialize>(&mut self, make: impl FnOnce() -> T) -> Option<T> {
         let value = (self.0 > 0).then(make)?;
         self.0 = self.0.saturating_sub(embedded(&value).len());
         Some(value)
     }
 }
 
-/// Returns a text on one line, with its control characters written out.
+/// Puts a string on one line and escapes its control characters.
 pub(crate) fn shown(text: &str) -> String {
     on_one_line(&printable(text.as_bytes(), false)).into_owned()
 }
 
-/// Returns whole microseconds, at most as many as JavaScript counts exactly.
+/// Returns whole microseconds, capped at the largest integer that JavaScript represents exactly.
 pub(crate) fn micros(time: Duration) -> u64 {
     time.as_micros().min(1 << 53) as u64
 }
@@ -463,32 +470,32 @@ pub(crate) fn micros(time: Duration) -> u64 {
 /// The differences from an earlier run.
 #[derive(Debug)]
 pub struct PageChanges {
-    /// The earlier run; reads well after "compared with".
+    /// The name of the earlier run, in a form that can follow "compared with".
     pub against: String,
     /// The tests by their kind of change, such as "newly failing".
     pub lists: Vec<(&'static str, Vec<ChangedTest>)>,
-    /// What limits the comparison.
+    /// Notes on the limitations of the comparison.
     pub notes: Vec<String>,
 }
 
 /// A test in the page's lists.
 #[derive(Debug)]
 pub(crate) struct PageTest {
-    /// The test's number, if it was listed.
+    /// The test's ID, if it was listed.
     pub id: Option<CaseId>,
     pub name: TestName,
     /// A key of `CATEGORIES` in `page/model.js`.
     pub category: &'static str,
-    /// The word on its badge.
+    /// The label on the test's badge.
     pub verdict: &'static str,
-    /// One line about it; may be empty.
+    /// A one-line remark, which may be empty.
     pub message: String,
 }
 
-/// The tests and the texts that they refer to.
+/// The test rows and the string table that they refer to.
 #[derive(Debug, Default)]
 pub(crate) struct PageRows {
-    /// The first one is empty.
+    /// The string table. Index 0 is the empty string.
     pub texts: Vec<String>,
     /// Directory, file, variation, category, verdict, message.
     pub tests: Vec<[usize; 6]>,
@@ -498,7 +505,7 @@ pub(crate) struct PageRows {
 }
 
 impl PageRows {
-    /// Makes the rows of these tests, in the order of their names.
+    /// Creates the rows for these tests, sorted by name.
     pub fn new(mut tests: Vec<PageTest>) -> Self {
         let mut rows = Self::default();
         rows.text("");
@@ -518,7 +525,8 @@ impl PageRows {
         json!({"name": shown(&track.name), "slots": slots, "marks": Value::from_iter(track.marks.iter().map(mark))})
     }
 
-    /// Returns for each attempt: test, pause before it, duration, verdict, time queued, time of transfer.
+    /// Returns one row per attempt: test, preceding idle time, duration, verdict, time queued,
+    /// transfer time.
     fn slot(&mut self, spans: &[Span]) -> Vec<[u64; 6]> {
         let mut free = 0;
         let row = |span: &Span| {
@@ -537,7 +545,8 @@ impl PageRows {
         spans.iter().filter_map(row).collect()
     }
 
-    /// Returns the data of a matrix. A row has the variation without a label, and then the test of each configuration.
+    /// Returns the matrix data. Each row holds the variation without its label, followed by the
+    /// test in each configuration.
     pub fn matrix(&mut self, matrix: &Matrix) -> Value {
         let mut groups = Vec::new();
         for group in matrix.groups() {
@@ -552,7 +561,8 @@ impl PageRows {
         json!({"columns": matrix.columns(), "groups": groups})
     }
 
-    /// Returns the data of differences. Tests that only the earlier run has get rows without a category.
+    /// Returns the comparison data. Tests that only exist in the earlier run are added as rows
+    /// without a category.
     pub fn changes(&mut self, changes: &PageChanges) -> Value {
         let names = self
             .tests
@@ -585,7 +595,8 @@ impl PageRows {
     }
 
     fn name(&mut self, path: &str, variation: &str) -> [usize; 3] {
-        // Colours are part of a name: without them, two tests could look alike.
+        // Escape colour codes instead of stripping them, or two different tests could look the
+        // same.
         let path = path.replace('\x1b', "\\x1b");
         let (directory, file) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
         [directory, file, variation].map(|text| self.text(text))
@@ -601,7 +612,7 @@ impl PageRows {
     }
 }
 
-/// Returns what the printed name of a test has in brackets.
+/// Returns the part of a test's printed name that is in parentheses.
 fn printed_variation(name: &TestName) -> String {
     if name.omits_variant() {
         String::new()
@@ -615,7 +626,7 @@ const STYLE: &str = concat!(
     include_str!("page/report.css")
 );
 
-/// One module: each file uses only those before it.
+/// The page's script, concatenated into one module. Each file depends only on earlier ones.
 const SCRIPT: &str = concat!(
     include_str!("page/dom.js"),
     include_str!("page/model.js"),
@@ -627,7 +638,8 @@ const SCRIPT: &str = concat!(
     include_str!("page/main.js"),
 );
 
-/// Returns JSON that can stand in a `script` element: without `<`, nothing in it ends the element or begins a comment.
+/// Returns JSON that is safe inside a `script` element. Escaping `<` prevents it from closing the
+/// element or opening a comment.
 pub fn embedded(value: &impl Serialize) -> String {
     // Cannot fail: the keys of all maps are strings or numbers.
     serde_json::to_string(value)
@@ -635,10 +647,11 @@ pub fn embedded(value: &impl Serialize) -> String {
         .replace('<', "\\u003c")
 }
 
-/// Returns the file for the data of a run. Readers without JavaScript see the summary, if the run has one.
+/// Returns the HTML document for a run's data. Without JavaScript, it shows only the summary, if
+/// there is one.
 pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
     let hash = |text: &str| Base64::encode_string(&Sha256::digest(text));
-    // The reasons are left out: they may have text from outside.
+    // Omit the reasons, which may contain untrusted text.
     let summary = end.map(|end| {
         format!(
             "{}. {}",
@@ -654,7 +667,7 @@ pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
         script_hash = hash(SCRIPT),
         summary = summary
             .as_deref()
-            .unwrap_or("The record of this run has no end"),
+            .unwrap_or("The record of this run is incomplete"),
         data = embedded(data),
     )
 }

@@ -1,9 +1,9 @@
-//! The pictures of runs with fixed times.
+//! Tests of the HTML report and the trace, using runs with fixed times.
 
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::{
-    CaseId, Event, EventKind, Outcome, PeerPart, Place, Placement, Reporter, RunStats, StopReason,
+    CaseId, Event, EventKind, Outcome, PeerRole, Place, Placement, Reporter, RunStats, StopReason,
     Why,
 };
 use insta::assert_snapshot;
@@ -49,7 +49,7 @@ fn the_data_of_a_page() {
     assert_snapshot!(data.replace("},", "},\n").replace("],\"", "],\n\""));
 }
 
-/// Returns the attempts that come of these events, with all times in milliseconds.
+/// Returns the attempts that result from these events, with all times in milliseconds.
 fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
     let mut timeline = timeline();
     for (millis, kind) in events {
@@ -107,7 +107,7 @@ fn an_attempt_that_does_not_count_lasts_as_long_as_it_was_believed_to_run() {
     };
     let lost = peer(
         "bob",
-        PeerPart::Out {
+        PeerRole::Out {
             reason: "it is silent".into(),
         },
     );
@@ -141,7 +141,7 @@ fn an_attempt_whose_rerun_is_called_off_is_shown_once() {
 fn a_failure_that_waited_for_its_confirmation_did_not_run_until_its_peer_was_lost() {
     let lost = peer(
         "bob",
-        PeerPart::Out {
+        PeerRole::Out {
             reason: "it is silent".into(),
         },
     );

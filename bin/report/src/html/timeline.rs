@@ -1,16 +1,17 @@
-//! When and where each attempt of a run ran, and what happened to the machines. The HTML report draws this timeline, and
-//! [`trace`] writes it for Perfetto.
+//! When and where each attempt ran, and what happened to each machine. The HTML report draws this
+//! timeline, and [`trace`] exports it for Perfetto.
 //!
-//! Events name no slots, and they come late: those of a peer in batches, so that a start and its end may seem
-//! simultaneous. But they keep their order, and the durations are exact. So the order decides the slot, and each attempt
-//! then gets the latest time at which it can have run there.
+//! Events do not identify slots, and they arrive late. A peer's events come in batches, so a start
+//! and its end may appear simultaneous. However, their order is preserved and durations are exact.
+//! The order therefore determines the slot, and each attempt is placed at the latest time at which
+//! it could have run there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flotilla_messages::{
-    CaseId, Event, EventKind, PeerNews, PeerPart, Place, Placement, Reporter, TestName, TestReport,
-    Times, Verdict, Why,
+    CaseId, Event, EventKind, PeerRole, PeerUpdate, Place, Placement, Reporter, TestName,
+    TestReport, Times, Verdict, Why,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -24,22 +25,22 @@ use crate::text::format::bytes;
 pub struct Track {
     /// The machine's name.
     pub name: String,
-    /// The slots that were used, each with its attempts in the order of time.
+    /// The slots that were used, each with its attempts in chronological order.
     pub slots: Vec<Vec<Span>>,
-    /// What else happened, in the order of time.
+    /// Other events, in chronological order.
     pub marks: Vec<TrackMark>,
 }
 
 /// Something that happened to a machine.
 #[derive(Debug)]
 pub struct TrackMark {
-    /// What it was.
+    /// The kind of event.
     pub kind: MarkKind,
-    /// When it began, since the run's start.
+    /// When it started, relative to the start of the run.
     pub start: Duration,
-    /// When it ended; only a transfer takes time.
+    /// When it ended. Only transfers have a duration.
     pub end: Duration,
-    /// The mark's description. Except for a notice, it reads well after the machine's name.
+    /// A description that can follow the machine's name, except for a notice.
     pub text: String,
 }
 
@@ -47,24 +48,24 @@ pub struct TrackMark {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MarkKind {
-    /// A peer gets ready: it is asked, receives inputs and lays them out.
+    /// A peer is preparing: it is contacted, receives its inputs and sets them up.
     Transfer,
-    /// A peer that had joined runs no further tests.
+    /// A peer that had joined left the run.
     Loss,
     /// A peer does not join.
     Unused,
-    /// The runner told its user something.
+    /// The runner printed a notice.
     Notice,
 }
 
 /// What has been seen of a machine so far.
 #[derive(Debug, Default)]
 struct SeenMachine {
-    /// The tests that started there since it last left.
+    /// The tests that started on the machine since it last left the run.
     started: Vec<CaseId>,
     spans: Vec<SeenSpan>,
     marks: Vec<TrackMark>,
-    /// Since when it has been getting ready, and the bytes sent to it since.
+    /// When the peer started preparing, and the bytes sent to it since.
     transfer: Option<(Duration, u64)>,
     has_joined: bool,
 }
@@ -91,7 +92,7 @@ impl SeenMachine {
         self.has_joined = true;
     }
 
-    fn break_off_transfer(&mut self, now: Duration) {
+    fn abort_transfer(&mut self, now: Duration) {
         if let Some((start, sent @ 1..)) = self.transfer.take() {
             let text = format!("did not join (at least {} sent)", bytes(sent));
             self.marks.push(TrackMark {
@@ -104,7 +105,7 @@ impl SeenMachine {
     }
 
     fn leave(&mut self, now: Duration, reason: &str) {
-        self.break_off_transfer(now);
+        self.abort_transfer(now);
         if std::mem::take(&mut self.has_joined) {
             self.mark(MarkKind::Loss, now, format!("left the run: {reason}"));
         } else {
@@ -118,7 +119,7 @@ impl SeenMachine {
 struct OpenSpan {
     span: Span,
     place: Place,
-    /// Until when it is believed to have run, if it runs no more.
+    /// When the attempt is assumed to have stopped, if it is no longer running.
     until: Option<Duration>,
 }
 
@@ -127,10 +128,10 @@ struct OpenSpan {
 pub struct Timeline {
     /// The name of the runner's machine, and its number of slots if that is known.
     local: (String, Option<usize>),
-    /// By the peer's name; the runner's machine is the first.
+    /// Keyed by peer name. The runner's machine is `None` and sorts first.
     machines: BTreeMap<Option<String>, SeenMachine>,
     open: BTreeMap<CaseId, OpenSpan>,
-    /// The number of the last attempt of each test that is to be rerun.
+    /// For each test that is waiting for a rerun, the number of its last attempt.
     reruns: BTreeMap<CaseId, u32>,
     /// The peer that the latest event was about, if any.
     announced: Option<String>,
@@ -146,13 +147,14 @@ impl Timeline {
         }
     }
 
-    /// Returns the machines to which anything happened. What is still going on ends with the last event.
+    /// Returns the tracks of all machines with any activity. Anything still in progress ends at the
+    /// last event.
     pub fn tracks(mut self) -> Vec<Track> {
         while let Some(&test) = self.open.keys().next() {
             self.abandon(test);
         }
         let track = |(peer, mut machine): (Option<String>, SeenMachine)| {
-            machine.break_off_transfer(self.now);
+            machine.abort_transfer(self.now);
             let (name, jobs) = peer.map_or_else(|| self.local.clone(), |peer| (peer, None));
             Track {
                 name,
@@ -185,7 +187,8 @@ impl Timeline {
         if report.output.is_none() {
             return;
         }
-        // The starts of confirmations and of second copies are not reported.
+        // No start event is sent for confirmations or speculative duplicates, so derive their start
+        // from the duration.
         let start = started.unwrap_or(ended.saturating_sub(duration));
         let span = Span {
             test,
@@ -219,28 +222,30 @@ impl Timeline {
 
     fn placed(&mut self, placement: &Placement) {
         match (&placement.why, self.open.get_mut(&placement.test)) {
-            // The attempt on the peer has ended, and no event says when.
+            // The attempt on the peer has finished, but no event records when, so give it zero
+            // duration.
             (Why::Confirmation { .. }, Some(open)) => open.until = Some(open.span.start),
             (Why::Late { .. }, _) => {}
             _ => self.abandon(placement.test),
         }
     }
 
-    fn peer(&mut self, PeerNews { peer, part }: &PeerNews) {
+    fn peer(&mut self, PeerUpdate { peer, part }: &PeerUpdate) {
         let now = self.now;
         self.announced = Some(peer.clone());
         let machine = self.machine(Some(peer));
         match part {
-            PeerPart::Asked => {
-                machine.break_off_transfer(now);
+            PeerRole::Asked => {
+                machine.abort_transfer(now);
                 machine.transfer = Some((now, 0));
             }
-            PeerPart::Joined { sent } => machine.join(now, *sent),
-            // To wait for a busy peer is no transfer.
-            PeerPart::Idle { .. } => machine.break_off_transfer(now),
-            PeerPart::Out { reason } => {
+            PeerRole::Joined { sent } => machine.join(now, *sent),
+            // Waiting for a busy peer does not count as a transfer.
+            PeerRole::Idle { .. } => machine.abort_transfer(now),
+            PeerRole::Out { reason } => {
                 machine.leave(now, reason);
-                // The attempts of this peer stay open: some may have ended long ago, with results that wait for their confirmation.
+                // Leave this peer's attempts open: some may have finished long ago, with results
+                // that await confirmation.
                 for test in std::mem::take(&mut machine.started) {
                     if let Some(open) = self
                         .open
@@ -288,16 +293,16 @@ impl Reporter for Timeline {
                 self.reruns.insert(report.test, report.attempt);
             }
             EventKind::Finished(report) => match self.reruns.remove(&report.test) {
-                // The rerun came to nothing, and the attempt before it is the verdict.
+                // The rerun produced no result, so the previous attempt is the verdict.
                 Some(attempt) if attempt == report.attempt => self.abandon(report.test),
                 _ => self.result(report),
             },
             EventKind::Placed(placement) => self.placed(placement),
-            EventKind::Peer(news) => self.peer(news),
+            EventKind::Peer(update) => self.peer(update),
             EventKind::Sending { peer, sent, .. } => {
                 self.machine(Some(peer)).transfer.get_or_insert((now, 0)).1 = *sent;
             }
-            // This notice only repeats the news of a peer that came just before it.
+            // This notice only repeats the peer event that preceded it.
             EventKind::Notice(text) if announced.is_some_and(|peer| text.starts_with(&peer)) => {}
             EventKind::Notice(text) => self.machine(None).mark(MarkKind::Notice, now, text.clone()),
             EventKind::Stopping(reason) => {
@@ -316,29 +321,29 @@ pub struct Span {
     pub test: CaseId,
     /// The test's names.
     pub name: TestName,
-    /// The time between the run's start and its own.
+    /// When the attempt started, relative to the start of the run.
     pub start: Duration,
-    /// How long its process ran. Without a verdict: how long it was believed to run.
+    /// How long the process ran, or an estimate if there is no verdict.
     pub duration: Duration,
-    /// The test's result; `None` if it had none that counts.
+    /// The attempt's result, or `None` if it had none or was discarded.
     pub verdict: Option<Verdict>,
-    /// The time that it took besides.
+    /// The time spent queued and in transfer.
     pub times: Times,
 }
 
 impl Span {
-    /// The time between the run's start and its end.
+    /// When the attempt ended, relative to the start of the run.
     pub fn end(&self) -> Duration {
         self.start.saturating_add(self.duration)
     }
 }
 
-/// An attempt as the events show it.
+/// An attempt as reported by the events.
 #[derive(Debug)]
 pub struct SeenSpan {
-    /// The attempt. Its start is the time at which that became known.
+    /// The attempt. Its `start` is when the start was reported.
     pub span: Span,
-    /// The time at which its end became known.
+    /// When the end was reported.
     pub ended: Duration,
 }
 
@@ -348,16 +353,17 @@ impl SeenSpan {
     }
 }
 
-/// Returns the slots, each with its attempts in the order of time and without overlaps. `jobs` is the machine's number of
-/// slots, if it is known.
+/// Assigns attempts to slots, in chronological order and without overlaps. `jobs` is the machine's
+/// number of slots, if known.
 fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
     seen.sort_by_key(|one| (one.span.start, one.ended));
     let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
-    // The slots by the reported end of their last attempts, and by the latest possible one.
+    // The slots, ordered by the reported end of their last attempt, and by its latest possible end.
     let mut by_report = BTreeSet::new();
     let mut by_end = BTreeSet::new();
     for one in seen {
-        // A slot whose end was reported is surely free, and the last one to report is the one that goes on.
+        // A slot whose end was reported is certainly free. Prefer the one that reported most
+        // recently.
         let reported = by_report.range(..=(one.span.start, usize::MAX)).next_back();
         let is_full = Some(slots.len()) == jobs;
         let likely = by_end
@@ -378,14 +384,16 @@ fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
     slots.into_iter().map(timed).collect()
 }
 
-/// Moves each attempt of a slot back until it ends before that was known, and before the next one starts.
+/// Shifts each attempt in a slot earlier, until it ends before its end was reported and before the
+/// next attempt starts.
 fn timed(mut slot: Vec<SeenSpan>) -> Vec<Span> {
     let mut next = Duration::MAX;
     for one in slot.iter_mut().rev() {
         next = one.latest_end().min(next).saturating_sub(one.span.duration);
         one.span.start = next;
     }
-    // A peer may claim durations for which the run had no time.
+    // A peer may report durations that do not fit into the run, so push back any attempts that
+    // still overlap.
     let mut free = Duration::ZERO;
     let after_another = |SeenSpan { mut span, .. }| {
         span.start = span.start.max(free);
@@ -398,7 +406,8 @@ fn timed(mut slot: Vec<SeenSpan>) -> Vec<Span> {
 /// Returns the trace: a JSON object with one event on each line.
 pub fn trace(tracks: &[Track]) -> String {
     let mut lines = Vec::new();
-    // As on Linux, which Perfetto assumes: no two threads share a number, and a process has that of its first one.
+    // Perfetto assumes Linux conventions: thread IDs are globally unique, and a process has the ID
+    // of its first thread.
     let mut pid = 1;
     for track in tracks {
         let mut add = |thread: usize, mut event: Value| {
@@ -411,7 +420,7 @@ pub fn trace(tracks: &[Track]) -> String {
         for mark in &track.marks {
             add(0, mark_event(mark));
         }
-        // Viewers sort threads by name.
+        // Viewers sort threads by name, so pad the slot numbers with zeros.
         let digits = track.slots.len().to_string().len();
         for (slot, spans) in (1..).zip(&track.slots) {
             add(
@@ -469,7 +478,8 @@ mod tests {
 
     use super::*;
 
-    /// Lays out attempts that are given as reported start, duration and reported end. Returns their starts and ends.
+    /// Lays out attempts that are given as reported start, duration and reported end. Returns their
+    /// starts and ends.
     fn laid_out(attempts: &[[u64; 3]], jobs: Option<usize>) -> Vec<Vec<(u128, u128)>> {
         let seen = |times: &[u64; 3]| {
             let [start, duration, ended] = times.map(Duration::from_micros);

@@ -1,8 +1,9 @@
-//! Splits a file into lines, within limits: anybody may have made it.
+//! Splits an untrusted log file into lines, with limits on resource usage.
 //!
-//! A few kilobytes can expand to gigabytes. No ratio tells such a record from a real one, whose tests may all print the
-//! same. So a log has a *cost*, which its file must be large enough for, and the records that the runner makes for others
-//! are padded to the size that their cost demands.
+//! A few compressed kilobytes can expand to gigabytes. The compression ratio cannot distinguish
+//! such a bomb from a real record whose tests all print the same output. Instead, each log has a
+//! *cost*, and its file must be large enough for that cost. The runner pads the records that it
+//! exports to the required size.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -17,22 +18,23 @@ use super::form::test::ResultForm;
 use super::form::{EventLine, LineBody, MAX_LINE_BYTES, TestKey};
 use super::store::{COMPRESSED, GrowingFile, SKIPPABLE, ZIP, record_in};
 
-/// The number of bytes of a line after which its cost is checked again.
-const PIECE: u64 = 64 << 10;
-/// The logarithm of the memory that a record may ask of the decoder: 8 MiB, as `zstd -19` does.
+/// The cost of a long line is rechecked after every chunk of this many bytes.
+const CHUNK_BYTES: u64 = 64 << 10;
+/// The base-2 logarithm of the maximum decoder window: 8 MiB, as used by `zstd -19`.
 const WINDOW_LOG: u32 = 23;
 
 /// The lines of a log.
 pub struct LogLines {
     pub path: PathBuf,
     input: BufReader<Box<dyn Read>>,
-    /// The current line, or as much of the next one as there is.
+    /// The current line, or the part of the next one that is available so far.
     pub line: Vec<u8>,
     /// The line's number, from 1.
     number: u64,
     /// The cost of the lines so far.
     pub cost: LogCost,
-    /// The size that limits the cost, if it is not the length of the lines.
+    /// The file size that limits the cost. `None` for plain logs, which use the length of their
+    /// lines.
     size: Option<u64>,
 }
 
@@ -41,14 +43,14 @@ pub struct LogLines {
 pub enum NextLine {
     /// A whole line.
     Read,
-    /// Nothing, but the file is still being written.
+    /// No complete line is available yet, but the file is still being written.
     NotYet,
-    /// Nothing, or half a line.
+    /// The end of the file, possibly after an incomplete line.
     End,
 }
 
 impl LogLines {
-    /// Reads plain lines. `path` is for errors.
+    /// Reads uncompressed lines. `path` is only used in errors.
     pub fn new(path: &Path, input: Box<dyn Read>) -> Self {
         Self {
             path: path.to_owned(),
@@ -60,7 +62,8 @@ impl LogLines {
         }
     }
 
-    /// Reads a record, a zip file with one, or plain lines.
+    /// Reads a record, a zip file that contains a record, or an uncompressed log. `is_own` lifts
+    /// the limit on the log's cost.
     pub fn from_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
         let size = if is_own {
             u64::MAX
@@ -94,7 +97,7 @@ impl LogLines {
             let read = self
                 .input
                 .by_ref()
-                .take(PIECE)
+                .take(CHUNK_BYTES)
                 .read_until(b'\n', &mut self.line);
             self.cost.add_text(&self.line[start..]);
             self.check_cost()?;
@@ -124,15 +127,16 @@ impl LogLines {
     }
 
     fn check_cost(&self) -> Result<(), RecordError> {
-        if self.size.unwrap_or(self.cost.length) < self.cost.least_size() {
+        if self.size.unwrap_or(self.cost.length) < self.cost.min_file_size() {
             return Err(RecordError::TooCostly(self.path.clone()));
         }
         Ok(())
     }
 
-    /// Returns the error for a reason in the current line.
+    /// Returns an error for the current line.
     pub fn invalid(&self, reason: &dyn Display) -> RecordError {
-        // serde sees one line at a time, and quotes from it.
+        // serde parses one line at a time, so drop its line number, which is always 1. Sanitise its
+        // message too, since it may quote untrusted input.
         let reason = reason
             .to_string()
             .replace(" at line 1 column ", " at column ");
@@ -144,25 +148,28 @@ impl LogLines {
     }
 }
 
-/// The cost that is free, and the further cost that each byte of the file allows. Ordinary records need up to 70. A unit
-/// of cost can take 27 bytes of memory, so 20 kB stay below 100 MB.
+/// The cost that any file is allowed, and the additional cost allowed per byte of file. Ordinary
+/// records need up to 70 per byte. A unit of cost can take 27 bytes of memory, so a 20 kB file
+/// stays below 100 MB.
 const COST_ALLOWANCE: (u64, u64) = (1 << 20, 100);
-/// The length that is free, and the further length that each byte of the file allows. This is the stricter limit for large files.
+/// The decompressed length that any file is allowed, and the additional length allowed per byte of
+/// file. This is the stricter limit for large files.
 const LENGTH_ALLOWANCE: (u64, u64) = (512 << 20, 50);
-/// The weight of a value besides its text: an empty string takes three bytes in a line, and dozens in memory.
-const PER_VALUE: u64 = 24;
-/// The weight of an ordinary line. Most of it is names of fields and numbers, which no report keeps.
-const ORDINARY: u64 = 1024;
+/// The fixed overhead of a value: an empty string takes three bytes in JSON, but dozens in memory.
+const VALUE_OVERHEAD: u64 = 24;
+/// The weight of an ordinary line. Most of it is field names and numbers, which reports do not
+/// retain.
+const ORDINARY_LINE_WEIGHT: u64 = 1024;
 
-/// The cost of the lines so far. Its unit is a byte that reports have to keep or to print.
+/// The accumulated cost of a log's lines. One unit is a byte that reports have to retain or print.
 #[derive(Debug, Default)]
 pub struct LogCost {
     total: u64,
     /// The length of the lines in bytes.
     pub length: u64,
-    /// The weight of the first line's words that reports repeat in each command.
+    /// The weight of the arguments from the first line that reports repeat in every command.
     command: u64,
-    /// The weight of the heaviest path that reports put into a word of a command.
+    /// The weight of the heaviest path that reports substitute into a command argument.
     heaviest_path: u64,
     tests: HashMap<TestKey, Mentions>,
 }
@@ -175,18 +182,20 @@ struct Mentions {
 }
 
 impl LogCost {
-    /// Adds the text of a line. That comes first, since parsing has its cost too.
+    /// Adds the cost of a line's text. Call this before parsing, which is itself expensive.
     pub fn add_text(&mut self, line: &[u8]) {
         self.length += line.len() as u64;
         self.charge(line_cost(line));
     }
 
-    /// Adds what reports repeat from other lines when they show this one.
+    /// Adds the cost of data from other lines that reports repeat when they show this one.
     pub fn add_repeats(&mut self, line: &[u8], body: &LineBody) {
         match body {
             LineBody::RunStarted(start) => {
                 let words = start.run.again_argv.iter().chain(&start.run.builtin_argv);
-                self.command = words.map(|word| weight(word.as_bytes()) + PER_VALUE).sum();
+                self.command = words
+                    .map(|word| weight(word.as_bytes()) + VALUE_OVERHEAD)
+                    .sum();
                 self.note_path(&start.run.root);
                 self.note_path(start.run.compiled_dir.as_deref().unwrap_or_default());
             }
@@ -203,8 +212,8 @@ impl LogCost {
         }
     }
 
-    /// Returns the size in bytes that a file with these lines must have.
-    pub fn least_size(&self) -> u64 {
+    /// Returns the minimum size in bytes of a file with these lines.
+    pub fn min_file_size(&self) -> u64 {
         let size = |amount: u64, (free, per_byte): (u64, u64)| {
             amount.saturating_sub(free).div_ceil(per_byte)
         };
@@ -219,7 +228,8 @@ impl LogCost {
         self.heaviest_path = self.heaviest_path.max(weight(path.as_bytes()));
     }
 
-    /// Reports look up a test's name, labels and case by its key. So each further mention may repeat the heaviest one.
+    /// Charges for a line that mentions a test. Reports look up a test's name, labels and case by
+    /// its key, so each additional mention may repeat the heaviest one.
     fn mention(&mut self, key: TestKey, cost: u64) {
         let repeated = |test: &Mentions| test.heaviest.saturating_mul(test.count.saturating_sub(1));
         let test = self.tests.entry(key).or_default();
@@ -230,11 +240,11 @@ impl LogCost {
         self.charge(more);
     }
 
-    /// Adds a result and the attempts in it. Their commands grow when the paths are filled in.
+    /// Adds the cost of a result and its attempts, whose commands grow when paths are substituted.
     fn add_attempts(&mut self, result: &ResultForm) {
         let mut command = 0;
         if let Some(case) = &result.case {
-            // The path of a file that was put together has the test's name.
+            // The path of a generated file contains the test's name, so count the name as a path.
             self.note_path(&result.test.name);
             self.note_path(result.test.detail.as_deref().unwrap_or_default());
             self.note_path(case.compiled_file.as_deref().unwrap_or_default());
@@ -243,7 +253,7 @@ impl LogCost {
                 .iter()
                 .filter(|word| word.starts_with("%{"))
                 .count();
-            // A command also changes to the root.
+            // Add one path for the `cd` to the root.
             let paths = 1 + case.paths.len() + case.embedded_paths.len() + compiled;
             command = self.command + self.heaviest_path * paths as u64;
         }
@@ -257,7 +267,8 @@ impl LogCost {
     }
 }
 
-/// Returns the weight of a text. Commas separate values, and the other bytes grow manifold when they are quoted.
+/// Returns the weight of a string: its length, plus an overhead for each comma (which may separate
+/// values) and for each byte that expands when it is escaped.
 fn weight(text: &[u8]) -> u64 {
     let heavy = text.iter().filter(|byte| {
         matches!(
@@ -265,13 +276,14 @@ fn weight(text: &[u8]) -> u64 {
             b',' | b'\'' | b'&' | b'<' | b'>' | b'\\' | ..b' ' | 0x7f..
         )
     });
-    text.len() as u64 + PER_VALUE * heavy.count() as u64
+    text.len() as u64 + VALUE_OVERHEAD * heavy.count() as u64
 }
 
-/// Returns the cost of a line by itself. As far as its weight is ordinary, only a quarter counts.
+/// Returns the cost of a line on its own. Weight up to [`ORDINARY_LINE_WEIGHT`] is charged at a
+/// quarter.
 fn line_cost(line: &[u8]) -> u64 {
     let weight = weight(line);
-    weight.min(ORDINARY) / 4 + weight.saturating_sub(ORDINARY)
+    weight.min(ORDINARY_LINE_WEIGHT) / 4 + weight.saturating_sub(ORDINARY_LINE_WEIGHT)
 }
 
 #[cfg(test)]

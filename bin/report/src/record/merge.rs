@@ -1,4 +1,5 @@
-//! Records that are made from other logs. Lines are read and written anew, so that a store gets only valid ones.
+//! Imports and merges logs into new records. Every line is parsed and reserialised, so that a store
+//! only contains valid lines.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -16,7 +17,7 @@ use crate::text::format::clause;
 /// Adds a copy of a log to a store, and returns its number there.
 ///
 /// # Errors
-/// The log is damaged or still grows, or the store cannot be written.
+/// Fails if the log is corrupt or still being written, or if the store cannot be written.
 pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
     add(store, &mut || {
         let mut line = reader.next_line()?;
@@ -34,17 +35,20 @@ pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, Record
     })
 }
 
-/// Adds one run with the tests of all parts to a store, as if they had started together. Returns its number.
+/// Adds one run with the tests of all parts to a store, as if they had started together. Returns
+/// its number.
 ///
-/// The parts with one label are the shards of one configuration. If there are several labels, the result is a matrix.
+/// Parts with the same label are shards of one configuration. If there are several labels, the
+/// result is a matrix.
 ///
 /// # Errors
-/// A log is damaged or has no end, the parts do not make up one run, or the store cannot be written.
+/// Fails if a log is corrupt or truncated, the parts do not form one run, or the store cannot be
+/// written.
 pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, RecordError> {
     if let Some(part) = parts.iter().find(|part| !part.info().matrix.is_empty()) {
         let name = part.name();
         return Err(RecordError::Merge(format!(
-            "{name} is a matrix already: name its parts instead"
+            "{name} is already a matrix\nhelp: specify its parts instead"
         )));
     }
     let labels = labels(&parts);
@@ -57,7 +61,8 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     let all = Vec::from_iter(&parts);
     same(&all, "commits", &|part| part.info().commit.clone())?;
     if matrix.len() > 1 {
-        // The names of tests say their build and their round, so the rows would not line up.
+        // Test names include the build and the round, so the rows of the matrix only line up if
+        // these match.
         same(&all, "builds or repeats within the runs", &|part| {
             let header = part.header();
             let products = header
@@ -103,17 +108,18 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     if let Some(start) = &mut merger.start
         && matrix.len() > 1
     {
-        // The history must not take the results of all for those of the first part's configuration.
+        // The history must not attribute all results to the first part's configuration.
         start.run.configuration = matrix.join(" | ");
         start.run.label = None;
-        // The options of the first part would debug another configuration.
+        // The first part's commands would run the wrong configuration for tests from other parts.
         start.run.test_command.clear();
         start.run.update_command.clear();
         start.run.matrix = matrix;
     }
     merger.parts = parts;
     let merged = add(store, &mut || merger.next_line());
-    // Only the end of a log shows that its run goes on or was killed, which explains more than any other mismatch.
+    // If a part is still running or was killed, report that instead of the mismatch. Finding out
+    // requires reading each log to its end.
     let unfinished = |part: &mut RunReader| {
         part.play(&mut |_| {})
             .ok()
@@ -129,7 +135,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     })
 }
 
-/// Returns the label of each part: that of `--label`, or else its platform and its build.
+/// Returns the label of each part: its `--label`, or otherwise its platform and build.
 fn labels(parts: &[RunReader]) -> Vec<String> {
     let own_label = |part: &RunReader| {
         let info = part.info();
@@ -145,7 +151,8 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
     };
     let mut labels = Vec::new();
     for part in parts {
-        // A run that could not begin does not know its build. It counts as a part of one that may have been meant.
+        // A run that could not start has no build, so use the label of another part on the same
+        // platform.
         let platform = &part.info().platform;
         let mut alike = parts
             .iter()
@@ -156,7 +163,7 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
     labels
 }
 
-/// Makes a record of all lines, or none.
+/// Writes all lines to a new record, and removes the record on failure.
 fn add(
     store: &RecordStore,
     next: &mut dyn FnMut() -> Result<Option<EventLine>, RecordError>,
@@ -173,7 +180,7 @@ fn add(
             cost.add_repeats(&bytes, &line.body);
             file.write(&bytes)?;
         }
-        file.finish(&bytes, cost.least_size())
+        file.finish(&bytes, cost.min_file_size())
     };
     write().inspect_err(|_| store.remove(number))?;
     store.prune(number);
@@ -187,7 +194,7 @@ fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordErro
     }
 }
 
-/// Fails unless a log that was read to its end has the end of its run.
+/// Fails unless a fully read log contains the end of its run.
 fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
     reader.check_ended()?;
     reader.check_valid()?;
@@ -213,11 +220,11 @@ struct Merger {
     elapsed_ns: u64,
     /// The first line, until it is taken.
     start: Option<StartForm>,
-    /// The last line as far as it is known, until it is taken.
+    /// The last line, accumulated from the parts that have ended so far, until it is taken.
     end: Option<EndForm>,
     /// The new key of each part's tests.
     keys: HashMap<(usize, TestKey), TestKey>,
-    /// The part that has each test.
+    /// The part that contains each test.
     owners: HashMap<TestName, usize>,
     skipped: HashSet<TestName>,
 }
@@ -225,7 +232,7 @@ struct Merger {
 impl Merger {
     fn add_start(&mut self, start: StartForm) {
         let all = self.start.get_or_insert_with(|| start.clone());
-        // These are about one part.
+        // These fields only apply to a single part.
         all.run.shard = None;
         all.run.rerun = None;
         all.forecast = None;
@@ -234,7 +241,8 @@ impl Merger {
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
         }
-        // The shards of one configuration may find their engine in different places.
+        // The shards of one configuration may find their engine in different places, so only
+        // distinguish builds by engine in a matrix.
         let is_matrix = !self.labels.is_empty();
         let engine_name = |build: &BuildForm| is_matrix.then(|| build.engine.clone());
         let known: HashSet<_> = all
@@ -260,8 +268,8 @@ impl Merger {
         if let Some(start) = self.start.take() {
             return Ok(Some(LineBody::RunStarted(Box::new(start))));
         }
-        // The counts of a merged line are the sum of the latest counts of all parts. The last lines of the parts are
-        // gathered in `end`, which follows when all parts are exhausted.
+        // The counts of a merged line are the sum of the latest counts of all parts. The last lines
+        // of the parts are gathered in `end`, which follows when all parts are exhausted.
         while let Some((part, line)) = self.take_earliest() {
             self.heads[part] = next_of_whole(&mut self.parts[part])?;
             self.counts[part] = line.counts;
@@ -281,7 +289,8 @@ impl Merger {
 
     /// Takes the line that comes next in the merged log, and returns it with its part.
     fn take_earliest(&mut self) -> Option<(usize, EventLine)> {
-        // Lines are ordered by time, but the format promises that tests without a verdict follow all verdicts.
+        // Lines are ordered by time, but the format promises that tests without a verdict follow
+        // all verdicts.
         let order = |line: &EventLine| {
             (
                 matches!(
@@ -300,7 +309,7 @@ impl Merger {
         Some((part, self.heads[part].take()?))
     }
 
-    /// Returns what becomes of a part's line.
+    /// Adapts a part's line for the merged log. Returns `None` to drop it.
     fn adopt(&mut self, part: usize, mut body: LineBody) -> Result<Option<LineBody>, RecordError> {
         if let Some(label) = self.labels.get(part) {
             add_label(&mut body, label);
@@ -319,7 +328,7 @@ impl Merger {
                 self.claim(part, form.test.clone().into())?;
                 self.renumber(part, &mut form.key);
             }
-            // Several shards may skip a test.
+            // Several shards may skip the same test, so keep only the first line for it.
             LineBody::TestSkipped(form) => {
                 return Ok(self
                     .skipped
@@ -358,7 +367,7 @@ impl Merger {
         let first = self.parts[part.min(other)].name();
         let second = self.parts[part.max(other)].name();
         Err(RecordError::Merge(format!(
-            "{test} is in both {first} and {second}; to compare the two, give each run its own --label"
+            "{test} is in both {first} and {second}\nhelp: to compare the two, give each run its own --label"
         )))
     }
 
@@ -380,7 +389,7 @@ impl Merger {
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);
         all.omissions.extend(end.omissions);
-        // Shards of one tree leave out the same suites.
+        // Shards of the same tree exclude the same suites, so remove the duplicates.
         let mut seen = HashSet::new();
         all.omissions
             .retain(|omission| seen.insert((omission.reason.clone(), omission.exit_code)));
@@ -388,7 +397,8 @@ impl Merger {
     }
 }
 
-/// Tells the tests of a line apart from those of other configurations, as a run of several builds does.
+/// Adds a label to a line's tests to distinguish them from other configurations, as in a run with
+/// several builds.
 fn add_label(body: &mut LineBody, label: &str) {
     let add = |test: &mut TestForm| {
         test.detail = Some(match test.detail.take() {
@@ -412,7 +422,8 @@ fn add_label(body: &mut LineBody, label: &str) {
     }
 }
 
-/// Fails unless all shards are there: some of them would pass for the whole run. A matrix names the `label`.
+/// Fails if a shard is missing, since the others could be mistaken for the whole run. `label` is
+/// set for a matrix.
 fn check_shards(parts: &[&RunReader], label: Option<&String>) -> Result<(), RecordError> {
     let shards = parts.iter().filter_map(|part| part.info().shard.as_ref());
     let shards: BTreeSet<(u32, u32)> = shards.map(|shard| (shard.count, shard.number)).collect();
@@ -422,7 +433,7 @@ fn check_shards(parts: &[&RunReader], label: Option<&String>) -> Result<(), Reco
     let Some((count, number)) = all.find(|shard| !shards.contains(shard)) else {
         return Ok(());
     };
-    // Such a log does not know its shard.
+    // The log of a run that never started does not record its shard.
     let unstarted = parts.iter().find(|part| part.header().builds.is_empty());
     let hint = unstarted
         .map(|part| format!("; {} ended before its first test", part.name()))
@@ -437,7 +448,8 @@ fn check_shards(parts: &[&RunReader], label: Option<&String>) -> Result<(), Reco
     )))
 }
 
-/// Returns the configuration of a run without the directory of an engine outside the tree, which differs between machines.
+/// Returns a run's configuration without the directory of an out-of-tree engine, which differs
+/// between machines.
 fn portable_configuration(info: &RunInfo) -> String {
     let mut words = Vec::from_iter(info.configuration.split(' '));
     for word in words.iter_mut().take_while(|word| !word.starts_with('-')) {
@@ -450,31 +462,35 @@ fn portable_configuration(info: &RunInfo) -> String {
 
 /// Fails unless the parts with one label tested the same thing.
 fn check_alike(parts: &[&RunReader]) -> Result<(), RecordError> {
-    same(parts, "configurations of runs with one --label", &|part| {
-        Some(portable_configuration(part.info()))
-    })?;
-    // Whole runs may divide the tests or the variants among them; shards divide one list of tests.
+    same(
+        parts,
+        "configurations of runs with the same --label",
+        &|part| Some(portable_configuration(part.info())),
+    )?;
+    // Unsharded runs may each cover different tests or variants. Shards must agree on both, because
+    // they divide one list of tests.
     same(parts, "variants", &|part| {
         part.info().shard.as_ref()?;
         Some(part.header().builds.first()?.variants.join(","))
     })?;
-    same(parts, "selections of tests", &|part| {
+    same(parts, "test selections", &|part| {
         part.info().shard.as_ref()?;
         Some(part.info().selection.clone())
     })?;
-    // If one checkout lacks a test that belongs to its shard, no shard has run that test.
-    same(parts, "tests that the shards have divided", &|part| {
+    // If the checkouts differ, a test may be missing from the shard that it is assigned to, and no
+    // shard would have run it.
+    same(parts, "tests divided among the shards", &|part| {
         part.info().shard.as_ref()?.divided.clone()
     })
 }
 
-/// Fails if two parts differ in `what`, as far as `of` knows it.
+/// Fails if `of` returns different values for two parts. `what` names the value in the error.
 fn same(
     parts: &[&RunReader],
     what: &str,
     of: &dyn Fn(&RunReader) -> Option<String>,
 ) -> Result<(), RecordError> {
-    // A run that could not begin has neither a configuration nor variants.
+    // Ignore empty values: a run that could not start has neither a configuration nor variants.
     let mut known = parts
         .iter()
         .filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));

@@ -1,8 +1,10 @@
-//! The event log of a run, and *records*: logs that are kept beside the history. docs/reference/events.md describes the format.
+//! A run's event log, and *records*: logs stored alongside the history. docs/reference/events.md
+//! describes the format.
 //!
-//! During a run, a [`LogWriter`] has an [`Encoder`] turn each event into a line without [`Secrets`], and writes it to the
-//! file of `--events` and to a record in the tree's [`RecordStore`]. Later, a [`RunReader`] turns the lines into the same
-//! events again, for any reporter. [`merge`], [`import`] and [`export`] move runs between stores.
+//! During a run, a [`LogWriter`] uses an [`Encoder`] to turn each event into a line with
+//! [`Secrets`] redacted, and writes it to the `--events` file and to a record in the tree's
+//! [`RecordStore`]. Later, a [`RunReader`] turns the lines back into the same events for any
+//! reporter. [`merge`], [`import`] and [`export`] move runs between stores.
 
 mod form;
 mod lines;
@@ -28,37 +30,37 @@ pub use writer::{Encoder, LogTail, LogWriter};
 #[cfg(feature = "schemas")]
 pub use form::EventLine;
 
-/// Why a record cannot be found, read or written.
+/// An error finding, reading or writing a record.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     /// The store in this directory is empty.
     #[error("no recorded runs in {}", .0.display())]
     NoRuns(PathBuf),
-    /// The store has other runs than the one of this name.
-    #[error("there is no run {0}: 'runner runs list' shows the recorded ones")]
+    /// The store has no run with this name.
+    #[error("there is no run {0}\nhelp: 'runner runs list' shows the recorded runs")]
     NoSuchRun(String),
-    /// This word names neither a recorded run nor a file.
-    #[error("no such run or file: '{}'; a run is a number from 'runner runs list', last, last~N, an export or an event log", .0.display())]
+    /// This argument is neither a recorded run nor a file.
+    #[error("no such run or file: '{}'\nhelp: a run is a number from 'runner runs list', last, last~N, an export or an event log", .0.display())]
     NoSuchFile(PathBuf),
     /// This file or directory cannot be read.
     #[error("cannot read {}: {}", .0.display(), .1)]
     Read(PathBuf, io::Error),
-    /// This file has no log, or a damaged one: the line, from 1, and what is wrong there.
+    /// The file is not a log, or is corrupt. Contains the 1-based line number and the problem.
     #[error("cannot read {}: line {}: {}", .0.display(), .1, .2)]
     Invalid(PathBuf, u64, String),
-    /// This file would take too much memory or time for its size.
+    /// Reading this file would take too much memory or time relative to its size.
     #[error("cannot read {}: it expands too much for its size; if you trust it, decompress it with zstd and import that", .0.display())]
     TooCostly(PathBuf),
     /// This file or directory cannot be written.
     #[error("cannot write {}: {}", .0.display(), .1)]
     Write(PathBuf, io::Error),
-    /// The run of this name has not ended.
+    /// The named run has not finished.
     #[error("{0} is still running: 'runner runs replay --follow' waits for it to finish")]
     Running(String),
-    /// The run of this name has verdicts from a machine that gave wrong results.
+    /// The named run includes verdicts from a machine that returned wrong results.
     #[error("the results of {0} are not valid: one of its machines gave wrong results")]
     WrongResults(String),
-    /// Logs are not parts of one run, for this reason.
+    /// The logs cannot be merged into one run, for the given reason.
     #[error("cannot merge: {0}")]
     Merge(String),
 }

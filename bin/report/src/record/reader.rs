@@ -1,4 +1,4 @@
-//! Turns the lines of a log into the events of its run, and into its tests in place of the tree.
+//! Reads a log back as events, and provides its tests to reporters in place of the tree.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -21,33 +21,35 @@ use super::form::{
 use super::lines::{LogLines, NextLine};
 use super::store::is_original;
 
-/// How far a run is.
+/// The state of a recorded run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RunState {
-    /// The run goes on, and its log grows.
+    /// The run is in progress, and its log is still growing.
     Running,
-    /// The run's log has no end: it was killed, or the file is truncated.
+    /// The log has no final line: the run was killed, or the file is truncated.
     Cut,
     /// The run has ended.
     Finished,
 }
 
-/// Reads a log, and yields its events. If the run goes on, more may come after `None`.
+/// An iterator over the events of a log. If the run is still in progress, more events may follow
+/// `None`.
 pub struct RunReader {
     lines: LogLines,
     start: StartForm,
     started: SystemTime,
     /// The first line, until it is taken.
     first: Option<EventLine>,
-    /// The last line, if the log does not have it yet.
+    /// The final line, if it has not been written to the log yet.
     pending_end: Option<Vec<u8>>,
     number: Option<u64>,
     is_own: bool,
     state: RunState,
-    /// What a line must contain to be read.
+    /// Only lines that contain this string are parsed.
     wanted: String,
     cases: Arc<RecordedCases>,
-    /// Finds what the last line does not repeat, such as the flaky tests, as it did during the run.
+    /// Recomputes what the last line omits, such as the flaky tests, in the same way as during the
+    /// run.
     progress: Progress,
     /// The run's start by the clock of `progress`.
     begun: Instant,
@@ -61,7 +63,7 @@ impl RunReader {
     /// Opens a record, an exported one, or an event log.
     ///
     /// # Errors
-    /// The file cannot be read, or does not begin as a log of a known version.
+    /// Fails if the file cannot be read, or is not a log of a supported version.
     pub fn open(path: &Path) -> Result<Self, RecordError> {
         match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -71,7 +73,7 @@ impl RunReader {
         }
     }
 
-    /// Reads a log that is not compressed. `path` is for errors.
+    /// Reads an uncompressed log. `path` is only used in errors.
     ///
     /// # Errors
     /// As for [`Self::open`].
@@ -81,7 +83,7 @@ impl RunReader {
         Self::at_first(lines)
     }
 
-    /// `number` is that of a file in a store.
+    /// Reads an open file. `number` is the run's number if the file is in a store.
     pub(crate) fn from_file(
         path: &Path,
         file: File,
@@ -136,8 +138,8 @@ impl RunReader {
         })
     }
 
-    /// Reads only the first line and those with this text in a string, which is much quicker. The state and the end of
-    /// the run then mean nothing.
+    /// Parses only the first line and lines that contain `text` in a string, which is much faster.
+    /// The run's state and end are then meaningless.
     #[must_use]
     pub fn only_lines_with(self, text: &str) -> Self {
         let quoted = serde_json::Value::from(text).to_string();
@@ -147,7 +149,7 @@ impl RunReader {
         }
     }
 
-    /// Reads a log that lacks only its [last line](super::LogTail::last_line) as if it had this one.
+    /// Supplies the [last line](super::LogTail::last_line) of a log that is otherwise complete.
     #[must_use]
     pub fn ending_with(self, line: Vec<u8>) -> Self {
         Self {
@@ -161,12 +163,12 @@ impl RunReader {
         &self.start.run
     }
 
-    /// The header of its first event.
+    /// The header from the run's first event.
     pub fn header(&self) -> RunHeader {
         self.start.clone().into()
     }
 
-    /// When it started.
+    /// When the run started.
     pub fn started(&self) -> SystemTime {
         self.started
     }
@@ -181,38 +183,42 @@ impl RunReader {
         name(self.number, &self.lines.path)
     }
 
-    /// Whether this user's runner wrote the record in this place. Nothing in any other may be acted on. Tests can
-    /// still have changed it, unless they ran in the sandbox.
+    /// Whether this user's runner wrote the record at this location. The contents of any other
+    /// record must only be displayed, never acted on. Even if this returns true, tests may have
+    /// modified the record, unless they ran in the sandbox.
     pub fn is_own(&self) -> bool {
         self.is_own
     }
 
-    /// Whether the log may have parts that this version does not know.
+    /// Whether the log may contain data that this version does not recognise.
     pub fn is_newer(&self) -> bool {
         self.start.format.minor > MINOR_VERSION
     }
 
-    /// The size in bytes that a copy of the record must have, so that others can read as far as this reader has.
-    pub fn least_size(&self) -> u64 {
-        self.lines.cost.least_size()
+    /// The minimum size in bytes that a copy of the record needs in order to pass the cost check
+    /// for the lines read so far.
+    pub fn min_file_size(&self) -> u64 {
+        self.lines.cost.min_file_size()
     }
 
-    /// Why reading has stopped.
+    /// The run's state, according to the lines read so far.
     pub fn state(&self) -> RunState {
         self.state
     }
 
-    /// The tests that the log has named so far.
+    /// The tests seen in the log so far.
     pub fn cases(&self) -> Arc<RecordedCases> {
         Arc::clone(&self.cases)
     }
 
-    /// The number of parts of its tree that the run did not understand, once it has finished.
+    /// The number of constructs in the tree that the run did not recognise. Available once the run
+    /// has finished.
     pub fn not_understood(&self) -> usize {
         self.end.not_understood
     }
 
-    /// The error that broke the run off or kept it from starting, once it has finished.
+    /// The error that aborted the run or prevented it from starting. Available once the run has
+    /// finished.
     pub fn cause(&self) -> Option<&str> {
         self.end.reason.as_deref()
     }
@@ -222,10 +228,10 @@ impl RunReader {
         self.end.brief(self.progress.stats().counts)
     }
 
-    /// To be called when there is no further event.
+    /// Checks that the run has ended. Call this after the last event.
     ///
     /// # Errors
-    /// The run is still running.
+    /// Fails if the run is still in progress.
     pub fn check_ended(&self) -> Result<(), RecordError> {
         if self.state == RunState::Running {
             Err(RecordError::Running(self.name()))
@@ -234,10 +240,10 @@ impl RunReader {
         }
     }
 
-    /// To be called when there is no further event, by those who rely on the verdicts.
+    /// Checks that the verdicts can be trusted. Call this after the last event.
     ///
     /// # Errors
-    /// A machine has given the run wrong results.
+    /// Fails if a machine returned wrong results.
     pub fn check_valid(&self) -> Result<(), RecordError> {
         if self.brief().summary.stopped == Some(flotilla_messages::StopReason::WrongResults) {
             return Err(RecordError::WrongResults(self.name()));
@@ -245,17 +251,17 @@ impl RunReader {
         Ok(())
     }
 
-    /// The state of a run that goes on, at the time `at`.
+    /// The status at time `at` of a run that is in progress.
     pub fn status(&self, at: SystemTime) -> RunStatus {
         let instant = self.latest.instant + at.duration_since(self.latest.at).unwrap_or_default();
         self.progress.status(Moment { instant, at })
     }
 
-    /// Passes on all available events. The last one is always the end of the run: if the log has none,
-    /// [one that says so](Self::missing_end).
+    /// Passes all available events to `consumer`. The last one is always the end of the run, which
+    /// is [synthesised](Self::missing_end) if the log has none.
     ///
     /// # Errors
-    /// The log is damaged.
+    /// Fails if the log is corrupt.
     pub fn play(&mut self, consumer: &mut dyn FnMut(&Event)) -> Result<(), RecordError> {
         for event in self.by_ref() {
             consumer(&event?);
@@ -291,7 +297,8 @@ impl RunReader {
         if self.first.is_some() || self.state != RunState::Running {
             return Ok(self.first.take());
         }
-        // Until a whole line is read, the log counts as cut off. So the end of the file and any error leave it so.
+        // Assume that the log is truncated until a whole line has been read, so that EOF or an
+        // error leaves it in that state.
         self.state = RunState::Cut;
         let line = loop {
             let next = self.lines.advance()?;
@@ -316,7 +323,8 @@ impl RunReader {
             }
         };
         self.state = match line.as_ref().map(|line| &line.body) {
-            // Reading on after the last line makes the decoder verify the checksum, and finds the log of a further round.
+            // Reading past the last line makes the decoder verify the checksum, and detects a
+            // second run in the same file.
             Some(LineBody::RunFinished(_)) if self.lines.advance()? != NextLine::Read => {
                 RunState::Finished
             }
@@ -328,7 +336,7 @@ impl RunReader {
         Ok(line)
     }
 
-    /// Returns the event of a line, if it is one for reporters.
+    /// Converts a line into an event, if reporters need it.
     fn event(
         &mut self,
         EventLine {
@@ -356,7 +364,7 @@ impl RunReader {
             LineBody::TestSlow(form) => EventKind::Slow(Box::new(form.into())),
             LineBody::TestRerun(form) => EventKind::Rerun(Box::new((*form).into())),
             LineBody::TestFinished(form) => EventKind::Finished(Box::new((*form).into())),
-            LineBody::PeerChanged(form) => EventKind::Peer(form.into_news()?),
+            LineBody::PeerChanged(form) => EventKind::Peer(form.into_update()?),
             LineBody::InputsSent(form) => EventKind::Sending {
                 peer: form.peer,
                 sent: bounded(form.sent_bytes),
@@ -423,7 +431,7 @@ impl Iterator for RunReader {
     }
 }
 
-/// What the lines that were read so far tell of tests, besides their events.
+/// Information about tests, collected from the lines read so far.
 #[derive(Debug, Default)]
 pub struct RecordedCases(Mutex<KnownTests>);
 
@@ -476,7 +484,8 @@ impl RecordedCases {
             .or_insert_with(|| test.clone().into());
     }
 
-    /// Adds a case for [`Cases::case`], which has no others: a log has them only in results.
+    /// Registers a case for [`Cases::case`], which only returns cases that were registered this
+    /// way. A log only includes cases as part of results.
     pub fn add_case(&self, test: CaseId, case: TestCase) {
         self.known().cases.insert(test, case);
     }
@@ -486,12 +495,12 @@ impl RecordedCases {
         self.known().labels.get(&test).cloned()
     }
 
-    /// Returns the stable identity of a test that did not run.
+    /// Returns the stable ID of a test that did not run.
     pub fn stable_id(&self, test: CaseId) -> Option<String> {
         self.known().stable_ids.get(&test).cloned()
     }
 
-    /// Returns where the run kept the file that it put together for the test with this stable identity.
+    /// Returns where the run saved the generated file for the test with this stable ID.
     pub fn compiled_file(&self, id: &str) -> Option<PathBuf> {
         self.known().compiled_files.get(id).cloned()
     }

@@ -1,31 +1,33 @@
-//! Keeps the values of variables out of a log. It works on whole lines, so that no field can be forgotten.
+//! Redacts the values of environment variables from a log. It operates on whole lines, so that no
+//! field can be overlooked.
 
 use std::cmp::Reverse;
 
 use serde_json::Value;
 
-use super::form::{IDENTITIES, OWN_WORDS};
+use super::form::{FIXED_VALUE_FIELDS, IDENTITY_FIELDS};
 
-/// The length in bytes from which a value is replaced wherever it stands. `1` and `true` stand everywhere.
+/// The minimum length in bytes of a value that is redacted everywhere. Shorter values such as `1`
+/// and `true` are too common.
 const MIN_SECRET_BYTES: usize = 6;
-/// What the runner puts where it shortens a text.
+/// The marker that the runner inserts where it truncates a string.
 const ELLIPSIS: &str = "...";
-/// What may stand between that and the rest of the text.
+/// The characters that may appear between the marker and the remaining text.
 const PADDING: [char; 5] = ['"', ' ', '\n', '[', ']'];
 
-/// The values that must be in no line.
+/// The values to redact.
 #[derive(Debug, Default)]
 pub struct Secrets(Vec<Secret>);
 
 #[derive(Debug)]
 struct Secret {
     text: String,
-    /// The [`ends`] of the text as they look within a line.
+    /// The [`ends`] of the value, as escaped in JSON.
     escaped: [String; 2],
     replacement: String,
 }
 
-/// Returns the first and the last [`MIN_SECRET_BYTES`] characters of a text.
+/// Returns the first and last [`MIN_SECRET_BYTES`] characters of a string.
 fn ends(text: &str) -> [&str; 2] {
     let starts = || text.char_indices().map(|(at, _)| at);
     [
@@ -35,9 +37,9 @@ fn ends(text: &str) -> [&str; 2] {
 }
 
 impl Secret {
-    /// Replaces the start of the value before an ellipsis, and its end after one. Elsewhere they are left alone: many
-    /// paths begin like the value of `LD_LIBRARY_PATH`.
-    fn hide_remains(&self, text: &str) -> String {
+    /// Redacts a prefix of the value before an ellipsis, and a suffix after one. Partial matches
+    /// elsewhere are kept, since many paths start like the value of `LD_LIBRARY_PATH`.
+    fn redact_fragments(&self, text: &str) -> String {
         let [head, tail] = ends(&self.text);
         let starts: Vec<&str> = self
             .text
@@ -52,8 +54,8 @@ impl Secret {
             .take_while(|part| part.len() >= tail.len())
             .collect();
         let mut pieces: Vec<String> = text.split(ELLIPSIS).map(String::from).collect();
-        // `starts` and `rests` have the longest parts first, so as much of the value as possible is replaced on each side
-        // of each ellipsis.
+        // `starts` and `rests` have the longest parts first, so as much of the value as possible is
+        // replaced on each side of each ellipsis.
         for after in 1..pieces.len() {
             let before = pieces[after - 1].trim_end_matches(PADDING);
             if before.contains(head)
@@ -75,13 +77,13 @@ impl Secret {
 }
 
 impl Secrets {
-    /// Adds the value of a variable, for which lines will have `${NAME}`.
+    /// Adds a variable whose value will be replaced with `${NAME}`.
     pub fn add(&mut self, name: &str, value: &str) {
         let mark = format!("${{{name}}}");
         if !value.is_empty() {
             self.push(format!("{name}={value}"), format!("{name}={mark}"));
         }
-        // A diff has each line for itself; commands and the explanations of judges quote.
+        // Diffs split a value into lines, and commands and judges' explanations quote it.
         for part in value
             .lines()
             .map(str::trim)
@@ -96,12 +98,12 @@ impl Secrets {
                 self.push(text.to_owned(), mark.clone());
             }
         }
-        // One value may be a part of another.
+        // One value may contain another, so replace longer ones first.
         self.0.sort_by_key(|secret| Reverse(secret.text.len()));
     }
 
-    /// Drops the values that only list these variants. The log names them anyway, and `runner why` reads them from its
-    /// command line.
+    /// Drops values that only list these variants. The log includes them anyway, and `runner why`
+    /// reads them from the recorded command line.
     #[must_use]
     pub fn without(mut self, variants: &[String]) -> Self {
         self.0.retain(|secret| {
@@ -113,7 +115,7 @@ impl Secrets {
         self
     }
 
-    /// Returns a text without the values, even those that were shortened with it.
+    /// Returns `text` with the values redacted, including those that were truncated.
     pub fn redact(&self, text: &str) -> String {
         let text = self.0.iter().fold(text.to_owned(), |text, secret| {
             text.replace(&secret.text, &secret.replacement)
@@ -121,12 +123,13 @@ impl Secrets {
         if !text.contains(ELLIPSIS) {
             return text;
         }
-        // What is left of `NAME=value` may lack the name.
+        // A truncated `NAME=value` may have lost its name, so only look for fragments of the bare
+        // values.
         let values = self
             .0
             .iter()
             .filter(|secret| secret.replacement.starts_with('$'));
-        values.fold(text, |text, secret| secret.hide_remains(&text))
+        values.fold(text, |text, secret| secret.redact_fragments(&text))
     }
 
     fn push(&mut self, text: String, replacement: String) {
@@ -143,7 +146,7 @@ impl Secrets {
         }
     }
 
-    /// Replaces the values in the last line of `lines`, which begins at `start`.
+    /// Redacts the last line of `lines`, which starts at offset `start`.
     pub(crate) fn hide(&self, lines: &mut Vec<u8>, start: usize) {
         if self.0.is_empty() {
             return;
@@ -167,11 +170,14 @@ impl Secrets {
             Value::String(text) => *text = self.redact(text),
             Value::Array(items) => items.iter_mut().for_each(|item| self.hide_in(item)),
             Value::Object(fields) => {
-                // A truncated output has its two parts in two fields, without an ellipsis.
+                // Truncated output is stored in two fields without an ellipsis, so add one
+                // temporarily to redact values that were cut in two.
                 let is_truncated = fields.contains_key("cut_bytes");
                 for (name, field) in fields {
                     match (name.as_str(), field) {
-                        (name, _) if OWN_WORDS.contains(&name) || IDENTITIES.contains(&name) => {}
+                        (name, _)
+                            if FIXED_VALUE_FIELDS.contains(&name)
+                                || IDENTITY_FIELDS.contains(&name) => {}
                         ("text", Value::String(text)) if is_truncated => {
                             let marked = self.redact(&format!("{text}{ELLIPSIS}"));
                             *text = marked.strip_suffix(ELLIPSIS).unwrap_or(&marked).into();

@@ -1,10 +1,12 @@
-//! The records of a tree: a directory with one file for each run. There is no index that runs would have to share.
+//! The store of a tree's records: a directory with one file per run. There is no shared index.
 //!
-//! A record is the log, compressed by zstd, between two frames that decoders skip. The first frame has the identity of the
-//! file itself, which no copy shares. The last one repeats the last line, so that a list of runs need not read whole logs.
-//! The writer holds a lock, which tells a run that goes on from a killed one.
+//! A record is the zstd-compressed log between two skippable frames. The first frame holds the
+//! file's identity, which a copy does not share. The last one repeats the final line, so that
+//! listing runs does not require reading whole logs. The writer holds a lock, which distinguishes a
+//! run in progress from one that was killed.
 //!
-//! An exported record is in a zip file. Nothing is ever extracted, so the names in a foreign one are harmless.
+//! An exported record is wrapped in a zip file. Nothing is ever extracted, so the names in an
+//! untrusted archive are harmless.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -28,15 +30,15 @@ use super::reader::RunReader;
 
 /// The number of runs that a store keeps.
 const MAX_RUNS: usize = 20;
-/// What follows the number in the name of a record.
+/// The file name suffix of a record, after its number.
 const SUFFIX: &str = ".ndjson.zst";
 
-/// A run as people name it.
+/// A reference to a run, as given on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunRef {
     /// `12`: the run with this number.
     Number(u64),
-    /// `last`, `last~2`: the run that this many others follow.
+    /// `last`, `last~2`: the run this many places before the most recent one.
     Last(usize),
     /// Anything else: a file with a log.
     File(PathBuf),
@@ -79,19 +81,19 @@ pub struct RecordStore {
 }
 
 impl RecordStore {
-    /// The store beside this file of a history. Neither need exist.
+    /// Returns the store next to a history file. Neither needs to exist.
     pub fn beside(history: &Path) -> Self {
         Self {
             dir: history.with_extension("runs"),
         }
     }
 
-    /// Whether a run has ever been recorded here.
+    /// Whether the store's directory exists.
     pub fn exists(&self) -> bool {
         self.dir.exists()
     }
 
-    /// Returns the file of the history that it is beside.
+    /// Returns the path of the corresponding history file.
     pub fn history(&self) -> PathBuf {
         self.dir.with_extension("sqlite")
     }
@@ -104,7 +106,7 @@ impl RecordStore {
     /// Returns the numbers of the runs, oldest first.
     ///
     /// # Errors
-    /// The directory cannot be read, or was planted in a build.
+    /// Fails if the directory cannot be read, or was planted in a build directory.
     pub fn numbers(&self) -> Result<Vec<u64>, RecordError> {
         let entries = match self.check().and_then(|()| self.dir.read_dir()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -125,7 +127,8 @@ impl RecordStore {
         Ok(numbers)
     }
 
-    /// Applies the rule of the history to a store in a build.
+    /// If the store is in a build directory, checks that it was not planted there, as for the
+    /// history.
     fn check(&self) -> io::Result<()> {
         match self
             .dir
@@ -157,7 +160,7 @@ impl RecordStore {
     /// Opens the file of a run.
     ///
     /// # Errors
-    /// The file cannot be read, or is another user's.
+    /// Fails if the file cannot be read or belongs to another user.
     pub fn file(&self, number: u64) -> Result<File, RecordError> {
         let path = self.path(number);
         check_not_planted(&path)
@@ -171,7 +174,7 @@ impl RecordStore {
             .file(number)
             .inspect_err(|error| log::debug!("{error}"))
             .ok()?;
-        // The record of a run that was killed ends with anything but a line.
+        // The record of a killed run has no trailer, so parsing fails.
         let line = EventLine::parse(&last_line(&file)?).ok()??;
         let LineBody::RunFinished(end) = line.body else {
             return None;
@@ -179,10 +182,11 @@ impl RecordStore {
         Some(end.brief(CountsForm::sum(&[line.counts]).counts))
     }
 
-    /// Begins the record of the next run; `is_own` unless that is imported or merged. Only its owner can read it.
+    /// Creates the record for the next run, readable only by its owner. `is_own` is false for
+    /// imported and merged runs.
     ///
     /// # Errors
-    /// The directory cannot be written, or was planted in a build.
+    /// Fails if the directory cannot be written, or was planted in a build directory.
     pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
@@ -194,7 +198,7 @@ impl RecordStore {
                 number = number.checked_add(1).ok_or_else(exhausted)?;
                 let path = self.path(number);
                 match private_options().write(true).create_new(true).open(&path) {
-                    // Another run has just taken it.
+                    // Another run just took this number.
                     Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                     file => {
                         return RecordFile::new(number, path, file?, is_own)
@@ -206,7 +210,7 @@ impl RecordStore {
         create().map_err(RecordError::writing(&self.dir))
     }
 
-    /// Removes a record, if that is possible. Who is reading it can go on.
+    /// Removes a record, best-effort. Existing readers are unaffected.
     pub fn remove(&self, number: u64) {
         if let Err(error) = self
             .check()
@@ -216,8 +220,8 @@ impl RecordStore {
         }
     }
 
-    /// Removes the oldest records beyond the limits, but not that of the run `kept`, nor those of runs that go on.
-    /// Returns the number of bytes that may still be added, or fewer.
+    /// Removes the oldest records that exceed the limits, except for run `kept` and runs in
+    /// progress. Returns a lower bound on the number of bytes that may still be added.
     pub fn prune(&self, kept: u64) -> u64 {
         let mut size = 0_u64;
         for (newer, number) in self
@@ -245,7 +249,7 @@ impl RecordStore {
     }
 }
 
-/// The maximum size of all records of a store in bytes, and so of one.
+/// The maximum total size of a store in bytes, and therefore of a single record.
 pub const MAX_BYTES: u64 = 200_000_000;
 /// The first bytes of a frame that decoders skip (RFC 8878, 3.1.2).
 pub const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
@@ -261,15 +265,16 @@ pub struct RecordFile {
 }
 
 impl RecordFile {
-    /// Begins a record in an empty file. `is_own` tells whether the run is that of this process.
+    /// Starts a record in an empty file. `is_own` is whether this process is executing the run.
     pub(crate) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
-        // On a file system without locks, a run that goes on looks like a killed one.
+        // Locking is best-effort. On a file system without locks, a run in progress looks as if it
+        // was killed.
         while let Err(error) = mark_as_being_written(&file) {
             if error.kind() != io::ErrorKind::WouldBlock {
                 log::debug!("cannot lock {}: {error}", path.display());
                 break;
             }
-            // The file is new, so only a reader can have the lock, for a moment.
+            // The file is new, so only a reader can hold the lock, and only briefly. Retry.
             std::thread::sleep(std::time::Duration::from_millis(1));
         }
         let mark = if is_own { mark(&file)? } else { Vec::new() };
@@ -281,7 +286,7 @@ impl RecordFile {
         file.write_all(&mark)?;
         let mut encoder = zstd::Encoder::new(file, 1)?;
         encoder.include_checksum(true)?;
-        // Lines resemble their neighbours: a larger window or table would only take memory.
+        // Neighbouring lines are similar, so a larger window or table would only waste memory.
         encoder.set_parameter(CParameter::WindowLog(15))?;
         encoder.set_parameter(CParameter::HashLog(12))?;
         Ok(Self {
@@ -303,11 +308,12 @@ impl RecordFile {
             .map_err(RecordError::writing(&self.path))
     }
 
-    /// Ends the record, whose last line is given once more. It is padded to at least `least_size` bytes.
-    pub(crate) fn finish(self, last: &[u8], least_size: u64) -> Result<(), RecordError> {
+    /// Finishes the record, repeating its `last` line in a trailer and padding it to at least
+    /// `min_file_size` bytes.
+    pub(crate) fn finish(self, last: &[u8], min_file_size: u64) -> Result<(), RecordError> {
         let trailer = skippable(&[last, &(last.len() as u32).to_le_bytes()].concat());
         let written = self.encoder.finish().and_then(|mut file| {
-            file.write_all(&padding(&file.file, least_size)?)?;
+            file.write_all(&padding(&file.file, min_file_size)?)?;
             file.write_all(&trailer)
         });
         written.map_err(RecordError::writing(&self.path))
@@ -337,9 +343,9 @@ fn skippable(content: &[u8]) -> Vec<u8> {
     [&SKIPPABLE, &(content.len() as u32).to_le_bytes(), content].concat()
 }
 
-/// Returns a frame that makes a record at least this large; nothing if it is so already.
-fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
-    match least_size
+/// Returns a frame that pads a record to `min_file_size`, or nothing if it is already large enough.
+fn padding(record: &File, min_file_size: u64) -> io::Result<Vec<u8>> {
+    match min_file_size
         .min(MAX_BYTES)
         .saturating_sub(record.metadata()?.len())
     {
@@ -348,14 +354,15 @@ fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Returns the first frame of a record: what a checkout or an archive that brings a file cannot choose.
+/// Returns a record's first frame: the file's identity, which a checkout or an archive cannot
+/// forge.
 fn mark(file: &File) -> io::Result<Vec<u8>> {
     Ok(skippable(
         identity(file)?.map(u64::to_le_bytes).as_flattened(),
     ))
 }
 
-/// Whether a runner wrote this very file during its run.
+/// Whether this is the original file that a runner wrote during its run, rather than a copy.
 pub fn is_original(file: &File) -> bool {
     let Ok(wanted) = mark(file) else {
         return false;
@@ -364,7 +371,7 @@ pub fn is_original(file: &File) -> bool {
     read_exact_at(file, &mut found, 0).is_ok() && found == wanted
 }
 
-/// Returns the last line of a record that was ended.
+/// Returns the last line of a finished record.
 fn last_line(file: &File) -> Option<Vec<u8>> {
     let end = file.metadata().ok()?.len().checked_sub(4)?;
     let mut length = [0; 4];
@@ -376,14 +383,16 @@ fn last_line(file: &File) -> Option<Vec<u8>> {
     read_exact_at(file, &mut line, start).ok().map(|()| line)
 }
 
-/// A file that may still grow. Until its writer has gone, it has no end: a read fails with `WouldBlock` instead.
+/// A file that may still be growing. While it has a writer, reading at its end fails with
+/// `WouldBlock` instead of returning EOF.
 pub struct GrowingFile(pub File);
 
 impl Read for GrowingFile {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.0.read(buffer)? {
             0 if is_being_written(&self.0) => Err(io::ErrorKind::WouldBlock.into()),
-            // The writer may have ended just now.
+            // Read again, since the writer may have appended data and finished since the first
+            // read.
             0 => self.0.read(buffer),
             count => Ok(count),
         }
@@ -392,14 +401,14 @@ impl Read for GrowingFile {
 
 /// The first bytes of a zip file.
 pub const ZIP: [u8; 4] = *b"PK\x03\x04";
-/// The name of the record in it.
+/// The name of the record in the zip file.
 const ENTRY: &str = "events.ndjson.zst";
 
-/// Returns a zip file with this file of a record, which is padded to at least `least_size` bytes.
+/// Returns a zip file containing the record, padded to at least `min_file_size` bytes.
 ///
 /// # Errors
 /// The record cannot be read.
-pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
+pub fn export(mut record: File, min_file_size: u64) -> io::Result<Vec<u8>> {
     let mut pack = || -> Result<Vec<u8>, rawzip::Error> {
         let mut archive = ZipArchiveWriter::new(Vec::new());
         let modified = UtcDateTime::from_unix(
@@ -414,7 +423,7 @@ pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
             .start()?;
         let mut writer = config.wrap(&mut entry);
         // The padding comes first, because the record of a killed run ends within a frame.
-        writer.write_all(&padding(&record, least_size)?)?;
+        writer.write_all(&padding(&record, min_file_size)?)?;
         io::copy(&mut record, &mut writer)?;
         let (_, descriptor) = writer.finish()?;
         entry.finish(descriptor)?;
@@ -423,7 +432,8 @@ pub fn export(mut record: File, least_size: u64) -> io::Result<Vec<u8>> {
     pack().map_err(io::Error::other)
 }
 
-/// Returns the part of a zip file that is the record. zstd has a checksum of its own.
+/// Returns a reader for the record inside a zip file. The zip checksum is not verified, since zstd
+/// has its own.
 pub fn record_in(mut file: File) -> io::Result<io::Take<File>> {
     let find = || -> Result<Option<(u64, u64)>, rawzip::Error> {
         let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];

@@ -1,10 +1,11 @@
-//! Turns the events of a run into lines, and writes them while the run goes on.
+//! Encodes a run's events as lines, and writes them while the run is in progress.
 //!
-//! The main thread only passes events on. The thread `log` encodes them, once, and compresses them into the record. The
-//! thread `events` writes the file of `--events`, so that its reader holds up neither the run nor the record.
+//! The main thread only enqueues events. The `log` thread encodes each one once and compresses it
+//! into the record. The `events` thread writes the `--events` file, so that a slow reader blocks
+//! neither the run nor the record.
 //!
-//! The last line has the conclusion, which depends on whether the other reports could be written. So it is held back, and
-//! written through a [`LogTail`] when that is known.
+//! The last line contains the conclusion, which depends on whether the other reports could be
+//! written. It is therefore held back and written later through a [`LogTail`].
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -25,11 +26,12 @@ use super::form::{EventLine, LineBody, MAX_LINE_BYTES, micros, nanos, peer_of, t
 use super::secrets::Secrets;
 use super::store::RecordFile;
 
-/// The pause after lines were written. To wake a thread and write for each event would cost more than all the rest.
+/// The pause after each write, to batch events. Waking the thread and writing for every event would
+/// dominate the cost.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The number of events that may wait for the encoder.
 const MAX_WAITING_EVENTS: usize = 256;
-/// The size in bytes from which lines are passed on although more events are waiting.
+/// Lines are written once they reach this size in bytes, even if more events are queued.
 const BATCH_BYTES: usize = 12 << 10;
 /// The size in bytes of the lines that may wait for the reader of `--events`.
 const MAX_BACKLOG_BYTES: usize = 64 << 20;
@@ -41,7 +43,7 @@ pub struct LogWriter {
 }
 
 impl LogWriter {
-    /// Starts to write a log to a record, to the file of `--events`, or to both.
+    /// Starts writing a log to a record, to the `--events` file, or to both.
     ///
     /// # Errors
     /// A thread cannot be started.
@@ -59,7 +61,7 @@ impl LogWriter {
         let (ended, tail) = oneshot::channel();
         let write = move || {
             let sinks = sinks.run(&encoder, &receiver);
-            // Nobody waits for the end of the log after a signal.
+            // After a signal, the receiver may already be gone.
             let _ = ended.send(LogTail { encoder, sinks });
         };
         let thread = thread::Builder::new()
@@ -78,8 +80,8 @@ impl LogWriter {
         Box::new(self.queue.clone())
     }
 
-    /// Waits until the record has all but its last line; `None` if the thread has died. The reporter must have got the
-    /// end of the run.
+    /// Waits until everything but the last line has been written to the record. Returns `None` if
+    /// the thread died. The reporter must already have received the end of the run.
     pub async fn into_tail(self) -> Option<LogTail> {
         self.tail.await.ok()
     }
@@ -108,25 +110,25 @@ impl LogTail {
         self.sinks.record_error.as_ref()
     }
 
-    /// Waits until the file of `--events` has all lines so far.
+    /// Waits until all lines so far have been written to the `--events` file.
     ///
     /// # Errors
-    /// Why the file is incomplete. Nothing more is written to it then.
+    /// Fails if the file is incomplete, after which nothing more is written to it.
     pub async fn flush_events(&mut self) -> io::Result<()> {
         if let Some(error) = self.sinks.events_error.take() {
             return Err(error);
         }
-        // If the caller gives up waiting, the file stays taken away.
+        // If the caller cancels the wait, the spool is dropped and nothing more is written.
         if let Some(spool) = self.sinks.events.take() {
             self.sinks.events = Some(spool.flush().await?);
         }
         Ok(())
     }
 
-    /// Writes the last line to the file of `--events`.
+    /// Writes the last line to the `--events` file.
     ///
     /// # Errors
-    /// Why the file is incomplete.
+    /// Fails if the file is incomplete.
     pub async fn end_events(&mut self, end: &Event) -> io::Result<()> {
         if let Some(spool) = &self.sinks.events {
             spool.send(&self.last_line(end))?;
@@ -137,7 +139,7 @@ impl LogTail {
     /// Writes the last line to the record.
     ///
     /// # Errors
-    /// Why the record is incomplete.
+    /// Fails if the record is incomplete.
     pub fn end_record(self, end: &Event) -> Result<(), RecordError> {
         let line = self.last_line(end);
         if let Some(error) = self.sinks.record_error {
@@ -147,15 +149,15 @@ impl LogTail {
             return Ok(());
         };
         record.write(&line)?;
-        // The record repeats its last line in a trailer.
+        // `finish` repeats the last line in a trailer.
         record.finish(&line, 0)
     }
 }
 
-/// The way to the thread `log`.
+/// A handle to the `log` thread.
 #[derive(Clone)]
 struct EventQueue {
-    /// Events are boxed, since the channel takes memory for all its slots at once.
+    /// Events are boxed because the channel preallocates all of its slots.
     sender: SyncSender<Box<Event>>,
     thread: Thread,
 }
@@ -165,7 +167,7 @@ impl EventQueue {
         let ends = is_last(&event);
         if let Err(TrySendError::Full(event)) = self.sender.try_send(Box::new(event)) {
             self.thread.unpark();
-            // If the thread has died, `into_tail` says so.
+            // If the thread has died, `into_tail` reports it.
             let _ = self.sender.send(event);
         }
         if ends {
@@ -183,13 +185,13 @@ impl Reporter for EventQueue {
         self.send(event.clone());
     }
 
-    /// Without ticks, no test is found to be slow.
+    /// Requests ticks, because slow tests are only detected on ticks.
     fn wants_ticks(&self) -> bool {
         true
     }
 }
 
-/// Where lines go. One that fails is given up.
+/// The destinations of the lines. A destination is dropped after its first error.
 #[derive(Default)]
 struct Sinks {
     record: Option<RecordFile>,
@@ -215,8 +217,8 @@ impl Sinks {
             next = match events.try_recv() {
                 Ok(event) => Ok(event),
                 Err(_) => {
-                    // The queue is empty, so readers get all that has happened. The pause lets the next events gather; a full
-                    // queue and the last event cut it short.
+                    // The queue is empty, so flush for the readers. Then pause to let more events
+                    // accumulate. A full queue or the last event interrupts the pause.
                     self.write(&mut lines);
                     self.on_record(RecordFile::flush);
                     thread::park_timeout(PAUSE);
@@ -224,7 +226,7 @@ impl Sinks {
                 }
             };
         }
-        // `encode` never takes the last line away, so it is still here to be held back.
+        // `encode` never drains the last line, so it can still be held back here.
         let last = lines.split_inclusive(|byte| *byte == b'\n').next_back();
         lines.truncate(lines.len() - last.map_or(0, <[u8]>::len));
         self.write(&mut lines);
@@ -232,7 +234,8 @@ impl Sinks {
         self
     }
 
-    /// Takes the lines away. Readers of the record see them after a flush, or when they fill a block.
+    /// Writes and clears `lines`. Readers of the record see them after a flush, or once they fill a
+    /// block.
     fn write(&mut self, lines: &mut Vec<u8>) {
         if let Some(Err(error)) = self.events.as_ref().map(|events| events.send(lines)) {
             self.events = None;
@@ -250,19 +253,19 @@ impl Sinks {
     }
 }
 
-/// The way to the thread `events`.
+/// A handle to the `events` thread.
 struct Spool {
-    sender: Sender<SpoolOrder>,
-    /// The size of what is not written yet.
+    sender: Sender<SpoolCommand>,
+    /// The number of bytes not yet written.
     backlog: Arc<AtomicUsize>,
-    /// The error at which the thread has ended.
+    /// The error that stopped the thread.
     failure: oneshot::Receiver<io::Error>,
 }
 
-/// What the thread `events` is to do.
-enum SpoolOrder {
+/// A command for the `events` thread.
+enum SpoolCommand {
     Write(Vec<u8>),
-    /// Asks for an answer as soon as all earlier lines are written.
+    /// Requests an acknowledgement once all earlier lines are written.
     Confirm(oneshot::Sender<()>),
 }
 
@@ -275,7 +278,7 @@ impl Spool {
         thread::Builder::new()
             .name("events".into())
             .spawn(move || {
-                if let Err(error) = follow_orders(&receiver, &mut *file, &left) {
+                if let Err(error) = run_spool(&receiver, &mut *file, &left) {
                     let _ = failed.send(error);
                 }
             })?;
@@ -286,10 +289,14 @@ impl Spool {
         })
     }
 
-    /// Fails if the reader is too far behind. An error of the thread comes with [`Self::flush`].
+    /// Enqueues lines. Fails if the reader is too far behind. Write errors are reported by
+    /// [`Self::flush`].
     fn send(&self, lines: &[u8]) -> io::Result<()> {
         let backlog = self.backlog.fetch_add(lines.len(), Ordering::Relaxed);
-        let is_sent = self.sender.send(SpoolOrder::Write(lines.to_vec())).is_ok();
+        let is_sent = self
+            .sender
+            .send(SpoolCommand::Write(lines.to_vec()))
+            .is_ok();
         if is_sent && backlog > MAX_BACKLOG_BYTES {
             return Err(io::Error::other(format!(
                 "its reader was more than {} MiB behind",
@@ -302,8 +309,8 @@ impl Spool {
     /// Waits until all lines are written.
     async fn flush(self) -> io::Result<Self> {
         let (confirm, confirmed) = oneshot::channel();
-        // A thread that has ended drops the order, which ends the wait below.
-        let _ = self.sender.send(SpoolOrder::Confirm(confirm));
+        // If the thread has exited, the command is dropped, which ends the wait below.
+        let _ = self.sender.send(SpoolCommand::Confirm(confirm));
         if confirmed.await.is_ok() {
             return Ok(self);
         }
@@ -312,19 +319,19 @@ impl Spool {
     }
 }
 
-/// The work of the thread `events`.
-fn follow_orders(
-    orders: &Receiver<SpoolOrder>,
+/// The main loop of the `events` thread.
+fn run_spool(
+    commands: &Receiver<SpoolCommand>,
     file: &mut dyn Write,
     backlog: &AtomicUsize,
 ) -> io::Result<()> {
-    for order in orders {
-        match order {
-            SpoolOrder::Write(lines) => {
+    for command in commands {
+        match command {
+            SpoolCommand::Write(lines) => {
                 file.write_all(&lines)?;
                 backlog.fetch_sub(lines.len(), Ordering::Relaxed);
             }
-            SpoolOrder::Confirm(confirm) => {
+            SpoolCommand::Confirm(confirm) => {
                 let _ = confirm.send(());
             }
         }
@@ -332,30 +339,30 @@ fn follow_orders(
     Ok(())
 }
 
-/// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
+/// The maximum total size of the output in one line. JSON escaping can expand a byte to six.
 const MAX_OUTPUT: usize = MAX_LINE_BYTES / 8;
 
-/// Returns a file of the test with this stable identity.
+/// Looks up a file by the test's stable ID.
 type FindFile = dyn Fn(&str) -> Option<PathBuf> + Send;
 
-/// Turns the events of one run into lines. What reporters know besides the events goes into the log too, so that a
-/// replay needs no tree.
+/// Encodes the events of one run as lines. It also logs everything else that reporters need, so
+/// that a replay does not require the tree.
 pub struct Encoder {
     /// How the run was started.
     pub info: RunInfo,
     /// The tests of the run.
     pub cases: Arc<dyn Cases>,
-    /// The trees, unless the run has not got as far as opening them.
+    /// The trees, or `None` if the run stopped before opening them.
     pub products: Option<Arc<Products>>,
     /// Finds the file that was assembled and kept for a failed test.
     pub failed_file: Box<FindFile>,
-    /// What its lines must not tell.
+    /// The values to redact.
     pub secrets: Secrets,
 }
 
 impl Encoder {
-    /// Appends the lines of an event to `out`. The end of a run has many, so `between` may take them away one by one,
-    /// all but the last.
+    /// Appends the lines for an event to `out`. The end of a run produces many lines, so `between`
+    /// is called before each one and may drain `out`.
     pub fn encode(&self, event: Event, out: &mut Vec<u8>, between: &mut dyn FnMut(&mut Vec<u8>)) {
         let Event {
             at,
@@ -392,7 +399,7 @@ impl Encoder {
             EventKind::Slow(test) => LineBody::TestSlow((*test).into()),
             EventKind::Rerun(report) => LineBody::TestRerun(self.result(*report)),
             EventKind::Finished(report) => LineBody::TestFinished(self.result(*report)),
-            EventKind::Peer(news) => LineBody::PeerChanged(news.into()),
+            EventKind::Peer(update) => LineBody::PeerChanged(update.into()),
             EventKind::Sending { peer, sent, total } => LineBody::InputsSent(SendingForm {
                 peer,
                 sent_bytes: sent,
@@ -401,7 +408,8 @@ impl Encoder {
             EventKind::Notice(text) => LineBody::Notice(NoticeForm { text }),
             EventKind::Pausing => LineBody::RunPaused(EmptyForm {}),
             EventKind::Stopping(reason) => LineBody::RunStopping(reason.into()),
-            // This event is about the terminal, not about the run.
+            // Don't log the response to a key press, which concerns the terminal rather than the
+            // run.
             EventKind::Asked(_) => return,
             EventKind::RunFinished(end) => {
                 for test in cases.skipped_tests() {
@@ -474,7 +482,7 @@ impl Encoder {
     }
 }
 
-/// Cuts the outputs of all attempts if they would make a line too long.
+/// Truncates the output of all attempts if it would make the line too long.
 fn cut_outputs(report: &mut TestReport) {
     let others = report
         .earlier

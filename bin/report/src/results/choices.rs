@@ -1,9 +1,9 @@
-//! The choices of how the console looks, as options and `runner.toml` spell them.
+//! Console output settings, as specified in options and `runner.toml`.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// Whose captured output is shown.
+/// Which tests' captured output to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -12,9 +12,9 @@ pub enum ShowOutput {
     Failed,
     /// All tests.
     All,
-    /// All tests but those with an unexpected outcome.
+    /// Tests with an expected outcome.
     Passed,
-    /// No test: failures are shown with only their reason and command.
+    /// No tests. Failures only show their reason and command.
     None,
 }
 
@@ -37,7 +37,7 @@ impl ShowOutput {
 pub enum ProgressStyle {
     /// A bar with counts, running tests and time left.
     Bar,
-    /// Failures as they happen, and a line of progress from time to time.
+    /// Failures as they happen, and periodic progress lines.
     Plain,
     /// V8's single status line, rewritten in place.
     Mono,
@@ -47,11 +47,11 @@ pub enum ProgressStyle {
     Dots,
     /// One line per test.
     Verbose,
-    /// Only failures, and a time stamp every minute.
+    /// Only failures, and a timestamp every minute.
     Ci,
-    /// One line per test: its verdict and name.
+    /// One line per test: its result and name.
     Stream,
-    /// TAP 13, as Node's runner writes it.
+    /// TAP 13, in the format of Node's runner.
     Tap,
     /// Dots, and annotations for GitHub Actions.
     Actions,

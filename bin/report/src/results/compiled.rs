@@ -1,5 +1,5 @@
-//! Files that are put together for tests, written to where people find them: those of failed tests into the cache, and
-//! with `--keep-compiled` all of them.
+//! Saves the files that are generated for tests, so that users can inspect them: those of failed
+//! tests in the cache, or all of them with `--keep-compiled`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,13 +14,13 @@ use flotilla_os::ReadRoot;
 
 use crate::record::RecordedCases;
 
-/// The maximum number of tests of a run whose files stay for the commands of failures: some 50 kB each.
+/// The maximum number of failed tests per run whose files are saved, at about 50 kB each.
 const MAX_TESTS: usize = 100;
-/// The number of runs whose files stay.
+/// The number of runs whose files are retained.
 const MAX_RUNS: usize = 10;
 
-/// Writes a test's file below `dir`, the harness that is read first, and links to what the test imports. Returns the path
-/// of the file.
+/// Writes a test's generated file under `dir`, along with its preloaded harness and links to its
+/// imports. Returns the file's path.
 ///
 /// # Errors
 /// A file of the tree cannot be read, or a file below `dir` cannot be written.
@@ -28,7 +28,7 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
     let assembled = recipe
         .assemble(root, |path| root.read(path))
         .map_err(io::Error::other)?;
-    // The tree chooses the names here, also those of the links.
+    // The tree controls these names, including those of the links, so confine all writes to `dir`.
     let kept = root.directory_destination(dir).create_directory()?;
     let path = kept_path(Path::new(""), case);
     let parent = path.parent().unwrap_or(Path::new(""));
@@ -49,32 +49,35 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
     Ok(dir.join(path))
 }
 
-/// Returns the path under which a test's file is kept: `NAME.default.js`, `NAME.strict.js` or `NAME.module.js`. The
-/// harness that is read first is kept as `NAME.default.harness.js`. Files that the test imports are beside it under
-/// their own names, which the test itself may have.
+/// Returns the path at which a test's file is saved: `NAME.default.js`, `NAME.strict.js` or
+/// `NAME.module.js`. The preloaded harness is saved as `NAME.default.harness.js`. Imported files
+/// are placed alongside under their original names, which may include the test's own name.
 pub fn kept_path(dir: &Path, case: &TestCase) -> PathBuf {
-    let half = case.name.detail.as_deref().unwrap_or("default");
+    let mode = case.name.detail.as_deref().unwrap_or("default");
     let (file, variant) = split_variant(&case.name.name);
     if variant.is_empty() {
-        return dir.join(format!("{file}.{half}.js"));
+        return dir.join(format!("{file}.{mode}.js"));
     }
-    // A variant of WPT may contain any characters, and Windows allows not even its question mark.
-    dir.join(format!("{file}.{:x}.{half}.js", hash(variant)))
+    // Hash the variant: a WPT variant may contain any character, and Windows does not even allow
+    // its leading question mark.
+    dir.join(format!("{file}.{:x}.{mode}.js", hash(variant)))
 }
 
-/// The files of tests that failed, so that the commands in the reports of failures work. Clones share their content.
+/// The generated files of failed tests, saved so that the commands in failure reports work. Clones
+/// share their state.
 #[derive(Clone, Debug, Default)]
 pub struct FailedFiles {
-    /// The directory of all runs; `None` if there is no place for one.
+    /// The parent directory for the files of all runs, or `None` if no files are saved.
     place: Option<PathBuf>,
     /// The path of each test's file, by the test's id; `None` if it could not be written.
     files: Arc<Mutex<BTreeMap<String, Option<PathBuf>>>>,
-    /// In a replay, which writes no files: what the log says of those that the run wrote.
+    /// In a replay, which writes no files, the paths recorded in the log.
     recorded: Option<Arc<RecordedCases>>,
 }
 
 impl FailedFiles {
-    /// Creates the set for one run. Its files go to a directory below `place`, which also has those of earlier runs.
+    /// Creates the set for one run. Its files are written to a subdirectory of `place`, next to
+    /// those of earlier runs.
     pub fn below(place: Option<PathBuf>) -> Self {
         Self {
             place,
@@ -95,7 +98,8 @@ impl FailedFiles {
         flotilla_os::lock(&self.files).get(id)?.clone()
     }
 
-    /// Returns the path of a test's file, after writing it. `None` if that is not possible, or if too many tests failed.
+    /// Writes a test's file if necessary, and returns its path. Returns `None` on error, or if too
+    /// many tests failed.
     pub fn path(&self, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
         if let Some(recorded) = &self.recorded {
             return recorded.compiled_file(&case.id);
@@ -124,7 +128,7 @@ impl FailedFiles {
     }
 }
 
-/// Removes the files of all runs but the last ones. What cannot be removed now may be removed by the next run.
+/// Removes the files of all but the most recent runs. Best-effort: the next run tries again.
 pub(crate) fn remove_old(place: &Path) {
     let Ok(entries) = place.read_dir() else {
         return;

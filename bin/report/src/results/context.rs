@@ -1,4 +1,4 @@
-//! The reporters' data about the machine that runs the tests.
+//! The information about a run that reporters need besides its events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -12,29 +12,29 @@ use flotilla_suites::Framework;
 use crate::record::{RunInfo, RunReader, ShardForm, Versions, os_string, text_of};
 use crate::results::compiled::{FailedFiles, kept_path};
 
-/// How many failures get a [block](crate::Blocks).
+/// How many failures are shown as [blocks](crate::Blocks).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BlockCount {
-    /// Only tests that could not run: the run writes the others to a list.
+    /// Only tests that could not run, because the others are written to an expectation list.
     None,
-    /// A few, with the part of their output that adds something.
+    /// A few, with only the relevant part of their output.
     Few,
     /// All, with their whole output.
     All,
 }
 
-/// Of which tests the output is shown.
+/// Which tests' output is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShownOutput {
-    /// Of those whose outcome was not expected.
+    /// Whether to show the output of tests with an unexpected outcome.
     pub failed: bool,
-    /// Of the others.
+    /// Whether to show the output of the other tests.
     pub passed: bool,
     /// Whether known failures are shown at the end.
     pub known: bool,
-    /// How many failures our own styles show.
+    /// How many failures Flotilla's native styles show.
     pub blocks: BlockCount,
-    /// Whether a block has the engine's own command on a terminal too. In a pipe it always has.
+    /// Whether blocks include the engine's command on a terminal. In a pipe, it is always included.
     pub command: bool,
 }
 
@@ -55,37 +55,41 @@ impl Default for ShownOutput {
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
-    /// Whether the run has `--sandbox`.
+    /// Whether the run uses `--sandbox`.
     pub is_sandboxed: bool,
-    /// The command words that start the built-in shell.
+    /// The arguments that start the built-in shell.
     pub builtin: Vec<OsString>,
-    /// Of which tests the output is shown.
+    /// Which tests' output is shown.
     pub shows: ShownOutput,
     /// Which failures were already reported in full.
     pub reported: Reported,
-    /// The directory for the files that are put together for tests, if all are kept.
+    /// The directory for the tests' generated files, if all of them are saved.
     pub kept: Option<PathBuf>,
     /// The assembled files of tests that failed.
     pub failed_files: FailedFiles,
-    /// The command words that run tests of this tree again, with the same engine; the tests' names are appended.
+    /// The arguments that, when followed by test names, rerun tests of this tree with the same
+    /// engine.
     pub again: Vec<OsString>,
-    /// The variables with settings that belong before these words.
+    /// The environment variables with settings that those arguments need.
     pub again_env: BTreeMap<String, String>,
-    /// The shortest command that does the same where the run was started; empty if none is known.
+    /// The shortest command that, when followed by a test name, reruns that test from the run's
+    /// working directory. Empty if unknown.
     pub test_command: String,
-    /// The command that updates the list of known failures for the same tests; empty if there is no such list.
+    /// The command that updates the list of known failures for the same tests; empty if there is no
+    /// such list.
     pub update_command: String,
-    /// Where the lists of the tests of each cause are written, if they are.
+    /// The directory for the per-cause test lists, if they are written.
     pub cause_lists: Option<PathBuf>,
     /// Whether the run updates the files of expected output.
     pub updates_expected: bool,
-    /// What chose the tests, apart from the shard: [`RunInfo::selection`].
+    /// The test selection, excluding the shard: [`RunInfo::selection`].
     pub selection: String,
     /// The shard that the run executes, from 0, and the number of shards.
     pub shard: (u32, u32),
-    /// The name of the V8 framework that the run follows (`--framework`), such as `standard_runner`.
+    /// The name of the V8 framework that the run follows (`--framework`), such as
+    /// `standard_runner`.
     pub framework: &'static str,
-    /// The name of the tree, if it is a project with suites of its own choice.
+    /// The name of the project, if it defines its own suites.
     pub project: Option<String>,
     /// The versions of the engine and the suite, for the scores.
     pub versions: Versions,
@@ -104,7 +108,7 @@ impl Context {
         }
     }
 
-    /// Returns `info` with what [`Self::from_record`] needs.
+    /// Returns `info` with the fields that [`Self::from_record`] needs filled in.
     pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
         let (index, count) = self.shard;
         RunInfo {
@@ -128,7 +132,7 @@ impl Context {
         }
     }
 
-    /// Returns the context of a recorded run. Its paths are only to be shown.
+    /// Returns the context of a recorded run. Its paths are untrusted and must only be displayed.
     pub fn from_record(reader: &RunReader) -> Self {
         let info = reader.info();
         let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
@@ -177,12 +181,13 @@ impl Context {
         }
     }
 
-    /// Returns the system for whose shell commands are written: the one on which the run was.
+    /// Returns the system that the run executed on, whose shell syntax commands use.
     pub fn system(&self) -> System {
         System::of_path(&self.root)
     }
 
-    /// Returns all that chose the tests. Runs for which it is equal differ in their tests only if the tree does.
+    /// Returns the test selection including the shard. Runs with equal selections only differ in
+    /// their tests if the tree changed.
     pub fn selection_with_shard(&self) -> String {
         match self.shard {
             (_, 0 | 1) => self.selection.clone(),
@@ -193,7 +198,7 @@ impl Context {
         }
     }
 
-    /// Returns the command words of a test's process. Files that were put together for it and are not kept have the names
+    /// Returns the arguments of a test's process. Generated files that are not saved use the names
     /// that `--keep-compiled` would give them.
     pub fn argv(&self, case: &TestCase) -> Vec<OsString> {
         let dir = self.kept.as_deref().unwrap_or(Path::new(""));
@@ -204,8 +209,9 @@ impl Context {
         case.argv(&self.root, &self.builtin, Some(compiled))
     }
 
-    /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, or if it
-    /// needs an input, a service or a directory of its own, the command runs this test again, and nothing else.
+    /// Returns a test's command, ready to paste into a shell. If the test's generated file was not
+    /// saved, or the test needs an input, a service or its own directory, returns a `runner`
+    /// command that reruns only this test.
     pub fn command(&self, case: &TestCase) -> Vec<u8> {
         let needs_runner = case.service.is_some()
             || case
@@ -220,9 +226,9 @@ impl Context {
         shell_words::command(self.system(), &self.again_env, &[], &argv)
     }
 
-    /// Returns the word that selects this test on a command line.
+    /// Returns the command-line argument that selects this test.
     pub fn typed_name(&self, name: &TestName) -> String {
-        // The runs of a repeated test have names that no command line knows.
+        // The names of a repeated test's individual runs cannot be used on the command line.
         if self.reported.is_repeated() {
             name.path()
         } else {
@@ -230,7 +236,8 @@ impl Context {
         }
     }
 
-    /// Returns the command of a test that failed: its own, if its file can be kept.
+    /// Returns the command for a failed test: the engine's command, if the generated file can be
+    /// saved.
     pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
         if self.kept.is_none()
             && let Some(recipe) = &case.recipe
@@ -246,44 +253,45 @@ impl Context {
     }
 }
 
-/// How much is shown of a failure.
+/// How much of a failure is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Extent {
     /// All of it.
     Full,
-    /// Nothing: it is the first one that is left out.
-    FirstLeftOut,
+    /// Only a note that this and later failures are omitted.
+    FirstOmitted,
     /// The failure is not shown.
     Nothing,
 }
 
-/// The failures that V8's styles have already reported. Clones share their content.
+/// The failures that V8's styles have already reported. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct Reported {
     /// Whether each test runs several times.
     repeated: bool,
-    /// The number of failures that are all reported in full.
+    /// The maximum number of failures reported in full.
     limit: usize,
     state: Arc<Mutex<ReportedState>>,
 }
 
 #[derive(Debug, Default)]
 struct ReportedState {
-    /// The test's id and outcome of each failure, if tests run several times.
+    /// The test ID and outcome of each failure so far. Only tracked if tests run several times.
     seen: BTreeSet<String>,
     count: usize,
 }
 
 impl Default for Reported {
-    /// Creates the set for a run that reports every failure in full, and in which each test runs once.
+    /// Creates the set for a run that reports every failure in full, and in which each test runs
+    /// once.
     fn default() -> Self {
         Self::new(false, usize::MAX)
     }
 }
 
 impl Reported {
-    /// Creates the set for a run that reports at most `limit` failures in full. `repeated` tells whether each test runs
-    /// several times.
+    /// Creates the set for a run that reports at most `limit` failures in full. `repeated` is
+    /// whether each test runs several times.
     pub fn new(repeated: bool, limit: usize) -> Self {
         Self {
             repeated,
@@ -292,12 +300,13 @@ impl Reported {
         }
     }
 
-    /// Returns whether each test runs several times, so that runs of one test have names of their own.
+    /// Returns whether each test runs several times, in which case each run has a distinct name.
     pub fn is_repeated(&self) -> bool {
         self.repeated
     }
 
-    /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in the same way before.
+    /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in
+    /// the same way before.
     pub fn add(&self, report: &TestReport) -> Extent {
         let mut state = flotilla_os::lock(&self.state);
         if self.repeated
@@ -310,7 +319,7 @@ impl Reported {
         state.count = state.count.saturating_add(1);
         match state.count.checked_sub(self.limit) {
             None | Some(0) => Extent::Full,
-            Some(1) => Extent::FirstLeftOut,
+            Some(1) => Extent::FirstOmitted,
             Some(_) => Extent::Nothing,
         }
     }

@@ -1,4 +1,5 @@
-//! The failed tests of a run, as its end lists them: one by one, or by their causes if there are many.
+//! The list of failed tests at the end of a run: individually, or grouped by cause if there are
+//! many.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,21 +14,21 @@ use crate::text::format::{clause, counted, shortened};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
-/// The most failures that all get a block.
+/// With up to this many failures, each one is shown as a block.
 pub const MAX_BLOCKS: usize = 10;
 
-/// The most files that are all named below their causes.
+/// With up to this many files, each one is listed under its cause.
 const MAX_LISTED: usize = 20;
-/// The most causes that are named if there are more files.
+/// The maximum number of causes listed if there are more files.
 const MAX_CAUSES: usize = 8;
-/// The number of files that are named of each of these causes.
+/// The number of example files listed for each of these causes.
 const MAX_EXAMPLES: usize = 2;
-/// The most columns of a cause.
+/// The maximum width of a cause.
 const MAX_CAUSE_COLUMNS: usize = 150;
-/// The most columns of a test's message in a log.
+/// The maximum width of a test's message in a log.
 const MAX_MESSAGE_COLUMNS: usize = 300;
 
-/// The tests whose outcome was not expected, with the reason of each.
+/// The tests with an unexpected outcome, and why each one failed.
 #[derive(Debug, Default)]
 pub struct FailedTests(BTreeMap<TestName, FailedTest>);
 
@@ -38,7 +39,7 @@ struct FailedTest {
     summary: String,
     /// The first line of the message.
     message: String,
-    /// What the failure has in common with the others of its group, if anything.
+    /// The cause that the failure is grouped by, if any.
     cause: Option<String>,
     /// The seed in the test's command, if it has one.
     seed: Option<i64>,
@@ -52,7 +53,7 @@ impl FailedTests {
         }
     }
 
-    /// Adds a test, whatever was expected of it.
+    /// Adds a test regardless of its expectation.
     pub fn add(&mut self, report: &TestReport) {
         let all = if report.earlier.is_empty() {
             String::new()
@@ -91,7 +92,7 @@ impl FailedTests {
             .map(|(name, test)| (name, test.summary.as_str()))
     }
 
-    /// Returns the names of the tests by their file, verdict and reason: those that would share a block.
+    /// Groups the tests that would share a block: those with the same file, verdict and reason.
     fn alike(&self) -> BTreeMap<(String, &'static str, &str), Vec<TestName>> {
         let mut groups: BTreeMap<_, Vec<TestName>> = BTreeMap::new();
         for (name, test) in &self.0 {
@@ -106,7 +107,7 @@ impl FailedTests {
         self.alike().len() > MAX_BLOCKS
     }
 
-    /// Returns the number of files.
+    /// Returns the number of distinct files among the failed tests.
     pub fn count_files(&self) -> usize {
         BTreeSet::from_iter(self.0.keys().map(TestName::path)).len()
     }
@@ -121,7 +122,7 @@ impl FailedTests {
         lines
     }
 
-    /// Returns the tests of each cause, the largest cause first. Those without one come last.
+    /// Groups the tests by cause, largest group first. Tests without a cause come last.
     fn groups(&self) -> Vec<Group<'_>> {
         let mut groups: BTreeMap<Option<&str>, Group<'_>> = BTreeMap::new();
         for (name, test) in &self.0 {
@@ -136,7 +137,7 @@ impl FailedTests {
         groups
     }
 
-    /// Returns the files of each cause that [`Self::causes`] may name, in the same order.
+    /// Returns the files for each cause that [`Self::causes`] may list, in the same order.
     pub fn files_by_cause(&self) -> Vec<Vec<String>> {
         let groups = self.groups().into_iter().take(MAX_LISTED);
         let causes = groups.filter(|group| group.cause.is_some());
@@ -145,7 +146,8 @@ impl FailedTests {
             .collect()
     }
 
-    /// Returns the causes, the largest first, each with its count and some of its files. `noun` is what the tests are called.
+    /// Formats the causes, most common first, each with its count and example files. `noun` is used
+    /// in the title.
     pub fn causes(&self, noun: &str, console: &Console) -> Vec<String> {
         let mut groups = self.groups();
         let unrelated = groups.pop_if(|group| group.cause.is_none());
@@ -164,7 +166,7 @@ impl FailedTests {
         };
         let others = groups.split_off(groups.len().min(max_causes));
 
-        // The counts are a column, and everything else begins behind it.
+        // The counts form a column, and everything else is indented past it.
         let width = self.count().to_string().len() + 2;
         let mut lines = vec![console.styled(Style::Strong, &title)];
         for group in groups {
@@ -183,7 +185,7 @@ impl FailedTests {
     }
 }
 
-/// The failures with one cause, or those without any.
+/// The failures that share a cause, or the failures that have no known cause.
 #[derive(Default)]
 struct Group<'a> {
     cause: Option<&'a str>,
@@ -205,12 +207,12 @@ impl Group<'_> {
                 let cause = shortened(plain.unwrap_or(cause), MAX_CAUSE_COLUMNS);
                 console.styled(Style::Bad, console.wrapped(&indent, &cause).trim_start())
             }
-            None => "with a wrong value, and no known common cause".into(),
+            None => "with a wrong value and no known common cause".into(),
         };
         let mut lines = vec![format!("{:width$}  {title}", self.count)];
         let mut files = Vec::from_iter(&self.files);
         if files.len() > max_examples {
-            // Any files will do, and short names fit a line.
+            // Any examples will do, so prefer short names that fit on a line.
             files.sort_by_key(|(path, _)| path.len());
         }
         for (path, message) in files.into_iter().take(max_examples) {
@@ -231,8 +233,8 @@ fn message_line(indent: &str, message: &str, console: &Console) -> Option<String
     (!message.is_empty()).then(|| console.styled(Style::Faint, &line))
 }
 
-/// Formats the verdict and the name of tests of one file: `FAIL  test262/a [sloppy, strict]`. A single test has the name
-/// that selects it.
+/// Formats the verdict and name for tests of one file: `FAIL  test262/a [sloppy, strict]`. A single
+/// test is shown with the name that selects it.
 pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
     let (name, labels) = match names {
         [] => return String::new(),
@@ -244,7 +246,7 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
             (typed(&first.path()).into_owned(), format!(" [{labels}]"))
         }
     };
-    // The name stays beside its verdict, however long it is.
+    // Keep the name next to its verdict, however long it is. Only the labels may wrap.
     let width = 2 + verdict.width() + name.width() + labels.width();
     let fits = console.columns().is_none_or(|columns| width <= columns);
     let gap = if fits || labels.is_empty() { "" } else { "\n " };
@@ -253,7 +255,7 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
     format!("{verdict}  {name}{gap}{labels}")
 }
 
-/// Returns the words that tell a test from the others of its file.
+/// Returns the label that distinguishes a test from the others in its file.
 fn label(name: &TestName) -> String {
     match (name.variant.as_str(), &name.detail) {
         ("default", Some(detail)) => detail.clone(),
@@ -309,7 +311,7 @@ mod tests {
                 2000,
                 "test/#.js:#: uncaught ReferenceError: Temporal is not defined",
             ))
-            .chain(area(3, 1, "ended by signal 11"));
+            .chain(area(3, 1, "killed by signal 11"));
         insta::assert_snapshot!(causes(tests));
     }
 

@@ -1,4 +1,5 @@
-//! The words for a failure that all reports share, and its full report in the form of V8's runner.
+//! The failure descriptions that all reports share, and full failure reports in the format of V8's
+//! runner.
 
 use std::borrow::Cow;
 
@@ -12,8 +13,8 @@ use crate::text::format::{clause, seconds};
 use crate::text::printable::printable;
 use crate::text::stream::{Console, Style};
 
-/// Returns what is shown of a test that has ended, ready to print: a failure in full, and the output of another test if
-/// that was requested. Otherwise empty.
+/// Renders a finished test: a failure in full, or the output of any other test if requested.
+/// Otherwise returns nothing.
 pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     if report.as_expected {
         return [
@@ -39,7 +40,7 @@ pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Vec<u
     block
 }
 
-/// Returns what is shown of all attempts at a test, one after the other. V8 shows only the first one.
+/// Renders all attempts of a test in order. V8 shows only the first one.
 pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     let flaky = if report.flaky() { " (flaky)" } else { "" };
     let head = format!("=== {}{flaky} ===", report.name);
@@ -56,7 +57,8 @@ pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<
         .collect()
 }
 
-/// Returns the report of a failure that only a peer had. Those that its confinement explains have a notice instead.
+/// Renders a failure that only occurred on a peer. Failures caused by the peer's sandbox are
+/// reported in a notice instead.
 fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     let Some(attempt) = report
         .refuted
@@ -77,7 +79,7 @@ fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8>
     )
 }
 
-/// Returns the output of a test that ended as expected, if it printed anything and that is to be shown.
+/// Renders the output of a test with an expected result, if there is any and it was requested.
 fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     if !context.shows.passed {
         return Vec::new();
@@ -117,7 +119,7 @@ pub fn streams(report: &TestReport, console: &Console) -> String {
 fn headed(head: &str, report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
     match context.reported.add(report) {
         Extent::Full => {}
-        Extent::FirstLeftOut => return format!("{LEFT_OUT}\n").into_bytes(),
+        Extent::FirstOmitted => return format!("{OMITTED_NOTE}\n").into_bytes(),
         Extent::Nothing => return Vec::new(),
     }
     let mut out = format!(
@@ -149,18 +151,25 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
     if let Some(peer) = report.place.peer() {
         line(format!("Ran on {peer}. {}", times(report)).as_bytes());
         if let Some(error) = report.output.as_ref().and_then(denial) {
-            line(format!("It got {error}: {PEERS_CONFINE}. --no-network runs it here.").as_bytes());
+            line(
+                format!(
+                    "Failed with {error}: {PEERS_CONFINE}. Use --no-network to run it locally."
+                )
+                .as_bytes(),
+            );
         }
     }
     if let Some(reason) = report.reason().filter(|reason| reason.place.is_some()) {
-        // Editors follow a place only at the start of a line.
+        // Repeat the reason on its own line, since editors only recognise a location at the start
+        // of a line.
         line(reason.to_string().as_bytes());
     }
     line(console.styled(Style::Message, &closing(report)).as_bytes());
     out
 }
 
-/// Returns the stacks of a crash or a hang. Without frames, it ends with the command that starts a debugger.
+/// Returns the stacks of a crash or a hang. If there are no frames, appends the command that starts
+/// a debugger.
 pub fn stacks(report: &TestReport, context: &Context) -> Option<String> {
     let stacks = report.output.as_ref()?.stacks()?;
     if stacks.has_frames {
@@ -173,11 +182,12 @@ pub fn stacks(report: &TestReport, context: &Context) -> Option<String> {
     ];
     let command = shell_words::call(context.system(), &[&context.again, &options[..]].concat());
     let command = String::from_utf8_lossy(&command);
-    Some(format!("{}\nTo look yourself: {command}", stacks.text))
+    Some(format!("{}\nTo debug it: {command}", stacks.text))
 }
 
-/// The line in place of the first failure that is left out.
-const LEFT_OUT: &str = "From here on, some failures are only counted at the end; --show-output=failed shows all in full.";
+/// The line printed in place of the first omitted failure.
+const OMITTED_NOTE: &str =
+    "Further failures are only counted in the summary; --show-output=failed shows them all.";
 
 /// Formats `Queued 0.10 s, ran 1.20 s, transfer 0.03 s; attempt 2.`
 fn times(report: &TestReport) -> String {
@@ -212,7 +222,7 @@ fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     lines.extend(body.iter().take(MAX_DIFFERENCE_LINES).map(colored));
     if let more @ 1.. = body.len().saturating_sub(MAX_DIFFERENCE_LINES) {
         lines.push(format!(
-            "[... {more} more lines: --json-report=FILE (error_details) and --junit=FILE have them]"
+            "[... {more} more lines: --json-report=FILE (error_details) and --junit=FILE include them]"
         ));
     }
     lines
@@ -224,7 +234,8 @@ pub fn expectation(report: &TestReport) -> String {
         Some(case) => names(&case.expectation.outcomes),
         None => "PASS".into(),
     };
-    // A test that cannot be judged counts against the run even if it is expected to fail.
+    // A test that cannot be judged fails the run even if it is expected to fail, so explain the
+    // apparent contradiction.
     let is_other_failure = report.outcome == Outcome::Fail
         && !report.as_expected
         && (report.case.as_ref()).is_some_and(|case| case.expectation.allows(Outcome::Fail));
@@ -248,23 +259,24 @@ pub fn expectation(report: &TestReport) -> String {
     )
 }
 
-/// The most subtests of one file that the console lists, unless it is asked for all.
+/// The maximum number of subtests that the console lists per file, unless all are requested.
 pub const MAX_SUBTESTS: usize = 4;
 
-/// Returns the subtests by which a test has failed.
+/// Returns the subtests that caused a test to fail.
 pub fn unexpected_subtests(report: &TestReport) -> Vec<UnexpectedSubtest<'_>> {
     let all = report.subtests().map(flotilla_judge::unexpected_subtests);
     all.unwrap_or_default()
 }
 
-/// Returns a line for each of these subtests that the reason of the failure does not name.
-pub fn further_subtests(report: &TestReport) -> Vec<String> {
+/// Returns a line for each unexpected subtest that the failure's reason does not already mention.
+pub fn remaining_subtests(report: &TestReport) -> Vec<String> {
     let named = usize::from(report.outcome == Outcome::Fail);
     let further = unexpected_subtests(report).into_iter().skip(named);
     further.map(|subtest| subtest.to_string()).collect()
 }
 
-/// Formats a failure for a line: `FAIL: ended with exit code 1`, or what was expected if that was no plain pass.
+/// Summarises a failure on one line, such as `FAIL: MESSAGE`. Includes the expectation unless it
+/// was a plain pass.
 pub fn summary(report: &TestReport) -> String {
     let text = expectation(report);
     let line = text.lines().next().unwrap_or_default();
@@ -273,13 +285,14 @@ pub fn summary(report: &TestReport) -> String {
         .to_owned()
 }
 
-/// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause). If the message
-/// has no cause, only failures with the same message are alike.
+/// Returns the key by which failures are grouped: the outcome and the
+/// [cause](flotilla_messages::Reason::cause). If there is no cause, only failures with the same
+/// message are grouped.
 pub fn cause(report: &TestReport) -> String {
     shared_cause(report).unwrap_or_else(|| format!("{}: {}", report.verdict(), message(report)))
 }
 
-/// As [`cause`], but returns `None` if the message [says nothing](is_vague) without its values.
+/// Like [`cause`], but returns `None` if the message is [too vague](is_vague) without its values.
 pub fn shared_cause(report: &TestReport) -> Option<String> {
     let cause = first_reason(report).map(|reason| reason.cause());
     let cause = cause.as_deref().map(without_uncaught);
@@ -294,7 +307,7 @@ pub fn shared_cause(report: &TestReport) -> Option<String> {
     ))
 }
 
-/// Returns the first line of a failure's message, which is empty if there is none.
+/// Returns the first line of a failure's message, or an empty string if it has no message.
 pub fn message(report: &TestReport) -> String {
     let message = first_reason(report)
         .map(|reason| reason.message)
@@ -303,16 +316,18 @@ pub fn message(report: &TestReport) -> String {
 }
 
 fn first_reason(report: &TestReport) -> Option<Reason> {
-    // Subtests have names of their own, and one cause gives them the same message.
+    // Omit the subtest's name, so that subtests with the same cause have the same message.
     match unexpected_subtests(report).first() {
         Some(first) if report.outcome == Outcome::Fail => Some(Reason::parse(&first.summary())),
         _ => report.reason(),
     }
 }
 
-/// Returns an error without the words by which the judge or the harness of test262 says that it has ended the test.
+/// Strips the prefix with which the judge or the test262 harness marks an error that terminated the
+/// test.
 pub fn without_uncaught(message: &str) -> &str {
-    // The harness puts this type before an error that has no name, such as a Test262Error.
+    // The harness adds `Test262Error: ` to an error that has no name, which includes a Test262Error
+    // itself, so strip the duplicate.
     let twice = message.strip_prefix("Test262:AsyncTestFailure:Test262Error: ");
     twice
         .filter(|rest| rest.starts_with("Test262Error: "))
@@ -321,8 +336,8 @@ pub fn without_uncaught(message: &str) -> &str {
         .unwrap_or(message)
 }
 
-/// Returns the option that gives a command the seed of a failed test, unless it has one. Otherwise it would draw another
-/// seed, with which the test may pass.
+/// Returns the option that passes a failed test's seed to `command`, unless the command already
+/// specifies a seed. With a different seed, the test might pass.
 pub fn seed_option(command: &str, seed: Option<i64>) -> Option<String> {
     const OPTION: &str = "--random-seed";
     if command.contains(OPTION) {
@@ -331,7 +346,7 @@ pub fn seed_option(command: &str, seed: Option<i64>) -> Option<String> {
     seed.map(|seed| format!("{OPTION}={seed}"))
 }
 
-/// Returns the outcomes as status files name them, joined by "or".
+/// Returns the outcomes as spelled in status files, joined by "or".
 pub fn names(outcomes: &[Outcome]) -> String {
     outcomes
         .iter()
@@ -362,7 +377,8 @@ const LINES: usize = 100;
 /// Number of bytes shown at each end of a long line.
 const LINE_BYTES: usize = 1000;
 
-/// Returns the text of a stream, with colours if `color` is true. In the middle of a long one, lines are left out.
+/// Returns a stream as text, with colours if `color` is true. Omits lines from the middle of a long
+/// stream.
 pub fn shown_stream(captured: &Captured, color: bool) -> String {
     let (head, tail) = captured.parts();
     let (mut first, mut last) = match captured.cut() {
@@ -385,7 +401,7 @@ pub fn shown_stream(captured: &Captured, color: bool) -> String {
     let mut parts = vec![printable_lines(&first, color)];
     if let more @ 1.. = all - first.len() - last.len() {
         parts.push(format!(
-            "... {more} lines omitted: --junit=FILE has them ..."
+            "... {more} lines omitted: --junit=FILE includes them ..."
         ));
     }
     if let cut @ 1.. = captured.cut() {
@@ -408,7 +424,7 @@ fn shortened_line(line: &[u8]) -> Cow<'_, [u8]> {
     if line.len() <= 3 * LINE_BYTES {
         return Cow::Borrowed(line);
     }
-    // Not within a character of UTF-8.
+    // Avoid splitting a UTF-8 character.
     let boundary = |from: usize| {
         (from..line.len())
             .find(|at| line[*at] & 0xc0 != 0x80)
@@ -443,7 +459,7 @@ mod tests {
 
     #[test]
     fn both_ends_of_a_long_stream_are_shown() {
-        let note = "... 800 lines omitted: --junit=FILE has them ...\n";
+        let note = "... 800 lines omitted: --junit=FILE includes them ...\n";
         let shown = text(&Captured::whole(numbered(0..1000)));
         assert_eq!(
             shown,

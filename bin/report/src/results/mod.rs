@@ -1,4 +1,4 @@
-//! What the console and the report files both say about a run: its failures, their commands, and its counts.
+//! Formatting shared by the console and the report files: failures, their commands, and counts.
 
 pub mod choices;
 pub mod compiled;

@@ -1,4 +1,5 @@
-//! The runs with the largest values: the slowest ones for `--time`, and also the largest ones for the JSON results.
+//! Tracks the top runs by some measure: the slowest for `--time`, and also the most memory-hungry
+//! for the JSON report.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use flotilla_messages::{Memory, TestReport};
 use crate::results::context::Context;
 
 /// Number of runs that are kept without `--slow-tests-cutoff`, as in V8.
-pub const CUTOFF: usize = 100;
+pub const DEFAULT_SLOW_TESTS_CUTOFF: usize = 100;
 
 /// The value by which runs are compared.
 type Key = fn(&TestReport) -> u64;
@@ -21,7 +22,8 @@ pub struct Top<T> {
     size: usize,
     key: Key,
     make: Make<T>,
-    /// The records by the value and the number of their runs. The numbers keep runs with equal values apart, earlier ones first.
+    /// The records, keyed by value and sequence number. The number breaks ties in favour of earlier
+    /// runs.
     kept: BTreeMap<(u64, Reverse<u64>), T>,
     next: u64,
 }
@@ -35,12 +37,12 @@ impl<T> Top<T> {
     }
 
     /// Keeps the `size` runs that used the most resident memory.
-    pub fn resident(size: usize, make: Make<T>) -> Self {
+    pub fn largest_rss(size: usize, make: Make<T>) -> Self {
         Self::new(size, |report| memory(report).max_rss, make)
     }
 
     /// Keeps the `size` runs that used the most address space.
-    pub fn addresses(size: usize, make: Make<T>) -> Self {
+    pub fn largest_vms(size: usize, make: Make<T>) -> Self {
         Self::new(size, |report| memory(report).max_vms, make)
     }
 
@@ -54,7 +56,7 @@ impl<T> Top<T> {
         }
     }
 
-    /// Adds all attempts at a test.
+    /// Adds all attempts of a test.
     pub fn note(&mut self, report: &TestReport, context: &Context) {
         for attempt in report.attempts() {
             self.note_run(attempt, context);
@@ -154,15 +156,15 @@ mod tests {
     #[test]
     fn the_largest_are_kept_by_either_measure_and_earlier_ones_first() {
         let context = Context::for_tests();
-        let mut resident = Top::resident(2, Record::top);
-        let mut addresses = Top::addresses(3, Record::top);
+        let mut largest_rss = Top::largest_rss(2, Record::top);
+        let mut largest_vms = Top::largest_vms(3, Record::top);
         for millis in [5, 25, 9, 1, 15] {
-            resident.note(&report(millis), &context);
-            addresses.note(&report(millis), &context);
+            largest_rss.note(&report(millis), &context);
+            largest_vms.note(&report(millis), &context);
         }
-        assert_eq!(names(&resident), ["s/1", "s/5"]);
-        assert_eq!(names(&addresses), ["s/9", "s/5", "s/25"]);
-        assert_eq!(addresses.records()[0].max_vms, 9);
+        assert_eq!(names(&largest_rss), ["s/1", "s/5"]);
+        assert_eq!(names(&largest_vms), ["s/9", "s/5", "s/25"]);
+        assert_eq!(largest_vms.records()[0].max_vms, 9);
     }
 
     #[test]

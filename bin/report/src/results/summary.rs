@@ -1,11 +1,11 @@
-//! The counts of a run and the reason for its end, in the words that the console and the reports share.
+//! The summary line and stop messages that the console and the reports share.
 
 use flotilla_messages::{StopReason, SubtestStatus, Subtests, Summary, TestReport};
 
 use crate::text::format::{counted, seconds};
 
-/// Formats `172 tests: 160 passed (40 cached), 3 known failures, 9 skipped (0.47 s)`. The numbers outside brackets add up
-/// to the first one.
+/// Formats `172 tests: 160 passed (40 cached), 3 known failures, 9 skipped (0.47 s)`. The numbers
+/// outside brackets add up to the first one.
 pub fn summary_line(summary: &Summary) -> String {
     let counts = &summary.counts;
     let of_these = |kinds: &[(u64, &str)]| match nonzero(kinds).join(", ") {
@@ -14,7 +14,7 @@ pub fn summary_line(summary: &Summary) -> String {
     };
     let passed = of_these(&[(counts.cached, "cached")]);
     let failed = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
-    let known = counts.failed_as_expected;
+    let known = counts.known_failures;
     let mut parts = nonzero(&[
         (counts.passed(), &format!("passed{passed}")),
         (counts.failed(), &format!("failed{failed}")),
@@ -25,7 +25,8 @@ pub fn summary_line(summary: &Summary) -> String {
     ]);
     parts.extend(summary.not_run_text());
 
-    // The tests that skipped themselves are among the finished ones and among the skipped ones.
+    // Tests that skipped themselves are counted as both finished and skipped, so subtract them
+    // once.
     let all = counts.finished().saturating_sub(counts.skipped) + summary.skipped + summary.not_run;
     let mut line = match counts.finished() {
         0 if summary.is_partial() => "No test finished".to_owned(),
@@ -44,14 +45,15 @@ pub fn summary_line(summary: &Summary) -> String {
     format!("{line} ({})", seconds(summary.elapsed))
 }
 
-/// Formats each count that is not zero, with its words.
+/// Formats each non-zero count with its label.
 fn nonzero(counts: &[(u64, &str)]) -> Vec<String> {
     let some = counts.iter().filter(|(count, _)| *count > 0);
     some.map(|(count, what)| format!("{count} {what}"))
         .collect()
 }
 
-/// The numbers of a run's subtests. A file passes if its subtests are as expected, so only these show known failures.
+/// A run's subtest counts. A file passes if its subtests are as expected, so known subtest failures
+/// only show up here.
 #[derive(Default)]
 pub(crate) struct SubtestCounts {
     passed: u64,
@@ -104,7 +106,7 @@ fn known_failures(count: u64) -> &'static str {
     }
 }
 
-/// Returns a sentence for the moment at which the run begins to end.
+/// Returns the message to print when the run starts to stop.
 pub fn stop_announcement(reason: StopReason) -> &'static str {
     match reason {
         StopReason::Interrupted => "Interrupted: stopping tests (press again to kill them).",
@@ -112,11 +114,11 @@ pub fn stop_announcement(reason: StopReason) -> &'static str {
         StopReason::TotalTimeout | StopReason::NoTimeLeft => {
             "Total timeout reached (--total-timeout-sec): stopping tests."
         }
-        // The option is not named: --until-fail stops there as well.
+        // Don't mention --max-fail, since --until-fail also stops here.
         StopReason::TooManyFailures(1) => "Stopping after the first failure.",
         StopReason::TooManyFailures(_) => "Too many failures, exiting (--max-fail).",
         StopReason::EngineChanged => {
-            "The engine has changed: stopping tests (changing-inputs = \"allow\" in runner.toml goes on)."
+            "The engine has changed: stopping tests (to continue, set changing-inputs = \"allow\" in runner.toml)."
         }
         StopReason::WrongResults => "The results are not valid, so no report is written.",
         StopReason::NothingToRerun => "No tests to rerun.",

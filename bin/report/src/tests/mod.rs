@@ -1,4 +1,5 @@
-//! The recorded events of a run in which everything happens once, with fixed times. The snapshots show this run.
+//! The recorded events of a run in which everything happens once, with fixed times. The snapshots
+//! show this run.
 
 pub mod replay;
 pub mod reporters;
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
     Arg, BuildHeader, Captured, CaseId, EventKind, Exit, Forecast, LeftBehind, Memory, Moment,
-    Outcome, Output, PeerNews, PeerPart, Place, Placement, Program, Progress, Reporter, Rounds,
+    Outcome, Output, PeerRole, PeerUpdate, Place, Placement, Program, Progress, Reporter, Rounds,
     RunHeader, StopReason, Summary, TestCase, TestName, TestReport, Times, Why,
 };
 
@@ -56,7 +57,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
         0,
         peer(
             "dora",
-            PeerPart::Out {
+            PeerRole::Out {
                 reason: "it does not trust this machine".into(),
             },
         ),
@@ -69,7 +70,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
         },
     );
     for peer_name in ["anna", "bob", "carl"] {
-        at(10, peer(peer_name, PeerPart::Asked));
+        at(10, peer(peer_name, PeerRole::Asked));
     }
     at(20, started(1, "passes"));
     at(60, finished(report(1, "passes", Outcome::Pass, 40)));
@@ -101,7 +102,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
             total: 4_000_000,
         },
     );
-    at(2000, peer("bob", PeerPart::Joined { sent: 4_000_000 }));
+    at(2000, peer("bob", PeerRole::Joined { sent: 4_000_000 }));
     at(2010, EventKind::Placed(Box::new(placement())));
     at(2500, started(5, "is-slow"));
     at(2500, started(6, "is-flaky"));
@@ -125,7 +126,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
         11_300,
         peer(
             "bob",
-            PeerPart::Out {
+            PeerRole::Out {
                 reason: "its link is cut".into(),
             },
         ),
@@ -134,7 +135,7 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
         11_400,
         peer(
             "carl",
-            PeerPart::Out {
+            PeerRole::Out {
                 reason: "it is full.".into(),
             },
         ),
@@ -195,9 +196,9 @@ fn summary(stop: StopReason) -> Summary {
     }
 }
 
-/// Returns the event of a peer's new part.
-pub fn peer(name: &str, part: PeerPart) -> EventKind {
-    EventKind::Peer(PeerNews {
+/// Returns the event for a change in a peer's status.
+pub fn peer(name: &str, part: PeerRole) -> EventKind {
+    EventKind::Peer(PeerUpdate {
         peer: name.into(),
         part,
     })
@@ -260,7 +261,8 @@ pub fn case(name: &str) -> TestCase {
     }
 }
 
-/// Returns the report of a local run of this many milliseconds with this outcome. The test is expected to pass.
+/// Returns the report of a local run of this many milliseconds with this outcome. The test is
+/// expected to pass.
 pub fn report(test: u64, name: &str, outcome: Outcome, millis: u64) -> TestReport {
     let case = case(name);
     let exit = match outcome {
@@ -330,7 +332,7 @@ fn crashing() -> TestReport {
         output.stderr.tail = "# Stack\n".len();
     }
     TestReport {
-        why: Some("ended by signal 11".into()),
+        why: Some("killed by signal 11".into()),
         ..report
     }
 }

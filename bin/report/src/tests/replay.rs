@@ -1,4 +1,4 @@
-//! Reporters cannot tell the events of a run from those that were read from its log.
+//! Checks that reporters produce the same output for a live run and for its replay.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
     Arg, Captured, CaseId, Cases, ChangedInputs, Counts, Event, EventKind, Exit, Expectation,
-    InfraError, LeftBehind, Memory, Moment, Outcome, Output, Part, PeerNews, PeerPart, Place,
+    InfraError, LeftBehind, Memory, Moment, Outcome, Output, Part, PeerRole, PeerUpdate, Place,
     Placement, Program, Progress, Recipe, Reporter, RunEnd, RunningTest, StopReason, Summary,
     TestCase, TestName, TestReport, Times, Why,
 };
@@ -79,7 +79,7 @@ fn reports(
             GithubStep::default(),
             &files,
         )),
-        Box::new(Ending::new(console(), cases(), &context(), true, None)),
+        Box::new(Footer::new(console(), cases(), &context(), true, None)),
         Box::new(Junit::new(
             files.file(&paths[0]).unwrap(),
             "all",
@@ -330,10 +330,10 @@ fn other_kinds(
         Why::Confirmation { peer: text() },
     ];
     let parts = [
-        PeerPart::Asked,
-        PeerPart::Idle { reason: text() },
-        PeerPart::Joined { sent: number },
-        PeerPart::Out { reason: text() },
+        PeerRole::Asked,
+        PeerRole::Idle { reason: text() },
+        PeerRole::Joined { sent: number },
+        PeerRole::Out { reason: text() },
     ];
     let mut kinds = vec![
         EventKind::Listed {
@@ -362,7 +362,7 @@ fn other_kinds(
         EventKind::Notice(text()),
     ];
     kinds.extend(parts.map(|part| {
-        EventKind::Peer(PeerNews {
+        EventKind::Peer(PeerUpdate {
             peer: place().to_string(),
             part,
         })
@@ -421,7 +421,7 @@ proptest! {
         let log = log_of(&events);
         let live = reports(events.into_iter(), &Context::for_tests(), &(Arc::new(Known) as _));
         prop_assert_eq!(replayed(reader_of(log.clone())), live);
-        // Nothing is lost that no report shows yet.
+        // Even data that no report shows yet must survive the round trip.
         prop_assert_eq!(log_of(&reader_of(log.clone()).map(Result::unwrap).collect::<Vec<_>>()), log);
     }
 }

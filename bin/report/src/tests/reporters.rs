@@ -150,7 +150,7 @@ fn rerun() -> Rerun {
 #[test]
 fn ending() {
     assert_snapshot!(shown(
-        |console| Ending::new(console, known(), &context(), true, Some(rerun())),
+        |console| Footer::new(console, known(), &context(), true, Some(rerun())),
         StopReason::Interrupted
     ));
 }
@@ -158,7 +158,7 @@ fn ending() {
 #[test]
 fn ending_at_the_failure_limit_of_repeated_tests() {
     assert_snapshot!(shown(
-        |console| Ending::new(console, known(), &context(), false, None),
+        |console| Footer::new(console, known(), &context(), false, None),
         StopReason::TooManyFailures(6)
     ));
 }
@@ -246,7 +246,7 @@ fn why() {
         play(&mut search, StopReason::Interrupted);
         search.0.finish()
     });
-    results[0].recall(&[earlier]);
+    results[0].compare_with_earlier(&[earlier]);
     let name = "2".into();
     let machine = "emil".into();
     let command = "runner".into();

@@ -1,4 +1,4 @@
-//! How numbers, durations, dates and names read in what `runner` and `peerd` print for people.
+//! Human-readable formatting of numbers, durations, dates and names, for `runner` and `peerd`.
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
@@ -12,7 +12,7 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 pub use flotilla_messages::amount::bytes;
 pub use flotilla_os::date;
 
-/// `0.42 s`, `12.3 s`, `3 min 20 s`.
+/// Formats a duration as `0.42 s`, `12.3 s` or `3 min 20 s`.
 pub fn seconds(duration: Duration) -> String {
     let secs = duration.as_secs_f64();
     match secs {
@@ -26,7 +26,7 @@ pub fn seconds(duration: Duration) -> String {
     }
 }
 
-/// Seconds in two units at most, for what is long ago: `59 s`, `1 h 1 min`, `1 d 1 h`.
+/// Formats a long duration with at most two units: `59 s`, `1 h 1 min`, `1 d 1 h`.
 pub fn span(seconds: u64) -> String {
     match seconds {
         0..60 => format!("{seconds} s"),
@@ -36,7 +36,7 @@ pub fn span(seconds: u64) -> String {
     }
 }
 
-/// `MM:SS`, as in V8's status lines.
+/// Formats a duration as `MM:SS`, as in V8's status lines.
 pub fn clock(duration: Duration) -> String {
     format!(
         "{:02}:{:02}",
@@ -45,12 +45,12 @@ pub fn clock(duration: Duration) -> String {
     )
 }
 
-/// `2026-11-30 18:07:00`, in UTC.
+/// Formats a time as `2026-11-30 18:07:00`, in UTC.
 pub fn time(at: impl Into<DateTime<Utc>>) -> String {
     at.into().format("%Y-%m-%d %H:%M:%S").to_string()
 }
 
-/// Ends a text with a full stop, unless it has one or is a question.
+/// Appends a full stop, unless the text already ends with one or with a question mark.
 pub fn sentence(text: &str) -> String {
     if text.ends_with(['.', '?']) {
         text.to_owned()
@@ -59,8 +59,8 @@ pub fn sentence(text: &str) -> String {
     }
 }
 
-/// Shortens a text to this many columns. A longer one has "…" in the middle; two thirds of what stays are its end, which
-/// tells the tests of a directory apart.
+/// Shortens `text` to `columns` by replacing its middle with "…". Two thirds of the space go to the
+/// end, which distinguishes the tests in a directory.
 pub fn shortened(text: &str, columns: usize) -> Cow<'_, str> {
     if text.width() <= columns {
         return Cow::Borrowed(text);
@@ -73,7 +73,7 @@ pub fn shortened(text: &str, columns: usize) -> Cow<'_, str> {
     Cow::Owned(format!("{}…{}", &text[..first], &text[text.len() - last..]))
 }
 
-/// Cuts the end off a text that has more than this many columns, and marks that with "…".
+/// Truncates `text` to `columns`, marking the cut with "…".
 pub fn cut(text: &str, columns: usize) -> Cow<'_, str> {
     if text.width() <= columns {
         return Cow::Borrowed(text);
@@ -82,7 +82,7 @@ pub fn cut(text: &str, columns: usize) -> Cow<'_, str> {
     Cow::Owned(format!("{}…", &text[..kept]))
 }
 
-/// Returns how many bytes the first of these characters have that fit the columns.
+/// Returns the length in bytes of the leading characters that fit in `columns`.
 fn taken(chars: impl Iterator<Item = char>, columns: usize) -> usize {
     let mut width = 0;
     let fit = chars.take_while(|char| {

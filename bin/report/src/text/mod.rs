@@ -1,4 +1,4 @@
-//! Text for people: numbers in words, untrusted output made printable, and the standard streams.
+//! Text output: formatting, sanitising untrusted text, and writing to the standard streams.
 
 #[macro_use]
 pub mod notice;

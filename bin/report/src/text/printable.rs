@@ -1,11 +1,12 @@
-//! Text of tests, made fit for people: what they print, their names, their commands.
+//! Sanitises untrusted text from tests for display: their output, names and commands.
 //!
-//! A control sequence of a test must not clear the screen, move the cursor or set the title. So control characters are
-//! shown as they are written in source code (`\x1b[2J`), and so are bytes that are not UTF-8 (`\xff`). Only colours
-//! (SGR, `ESC[31m`) take effect, and only on a terminal that shows colours; elsewhere they are left out.
+//! A test must not be able to clear the screen, move the cursor or set the title. Control
+//! characters are therefore escaped as in source code (`\x1b[2J`), as are bytes that are not valid
+//! UTF-8 (`\xff`). Only colours (SGR, `ESC[31m`) are passed through, and only to a terminal that
+//! supports them; elsewhere they are stripped.
 //!
-//! GitHub Actions obeys lines of a job's output such as `::add-mask::x`. In what tests print, a backslash
-//! [breaks](CommandBreaker) them.
+//! GitHub Actions interprets output lines such as `::add-mask::x` as workflow commands. In test
+//! output, they are [neutralised](CommandBreaker) with a backslash.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal};
@@ -15,7 +16,8 @@ use flotilla_messages::untrusted::{is_harmful, push_escaped, with_bytes_shown};
 /// The sequence that resets colours.
 const RESET: &str = "\x1b[0m";
 
-/// Returns printable text of any lines. With `color`, colours stay, and are reset at the end.
+/// Sanitises text, which may span several lines. With `color`, colours are preserved and reset at
+/// the end.
 pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     let text = with_bytes_shown(text);
     let acts = |char: char| is_harmful(char) && !matches!(char, '\n' | '\t');
@@ -51,14 +53,16 @@ pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// Whether a text is printable ASCII, as almost all are. Without an early exit, the loop checks many bytes at once.
+/// Whether `text` is printable ASCII, which is the common case. The loop has no early exit so that
+/// it can be vectorised.
 fn is_plain(text: &str) -> bool {
     text.bytes().fold(true, |plain, byte| {
         plain & ((byte.wrapping_sub(b' ') < 95) | (byte == b'\n') | (byte == b'\t'))
     })
 }
 
-/// Returns the same JSON value with escapes for all that a terminal or GitHub Actions would obey.
+/// Returns equivalent JSON in which everything that a terminal or GitHub Actions would interpret is
+/// escaped.
 pub fn printable_json(json: &str) -> String {
     let mut out = String::with_capacity(json.len());
     for char in json.chars() {
@@ -75,32 +79,33 @@ pub fn printable_json(json: &str) -> String {
     out
 }
 
-/// Returns true if this process is part of a job of GitHub Actions, which reads what it prints.
+/// Whether this process is running in a GitHub Actions job, which scans its output for commands.
 pub fn is_in_github_actions() -> bool {
     std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true")
 }
 
-/// Returns whole lines in which GitHub Actions finds no command.
+/// Neutralises GitHub Actions workflow commands in complete lines.
 pub fn without_commands(text: &str) -> String {
     let broken = CommandBreaker::default().pass(text.as_bytes());
-    // Only ASCII was added, before ASCII.
+    // Only ASCII was inserted, and only before ASCII, so the text is still valid UTF-8.
     String::from_utf8_lossy(&broken).into_owned()
 }
 
-/// Breaks the commands of GitHub Actions in a stream: `::error::x` becomes `:\:error::x`, and `##[error]x`, its older
-/// form, `##\[error]x`. The first form counts at the beginning of a line, after any blanks; the second one anywhere.
+/// Neutralises GitHub Actions workflow commands in a stream: `::error::x` becomes `:\:error::x`,
+/// and the older `##[error]x` becomes `##\[error]x`. The first form is recognised at the start of a
+/// line, after any whitespace; the second anywhere.
 #[derive(Debug, Default)]
 pub struct CommandBreaker {
-    /// Whether the line has a character that can be seen.
+    /// Whether the current line has a visible character.
     visible: bool,
-    /// Whether the last byte was the first visible character of its line, a colon.
+    /// Whether the last byte was a colon and the first visible character on its line.
     colon: bool,
-    /// The number of `#` that came last.
+    /// The number of consecutive `#` characters just seen.
     hashes: usize,
 }
 
 impl CommandBreaker {
-    /// Returns the next bytes of the stream with their commands broken.
+    /// Filters the next chunk of the stream.
     pub fn pass(&mut self, bytes: &[u8]) -> Vec<u8> {
         let mut out = Vec::with_capacity(bytes.len());
         for &byte in bytes {
@@ -110,7 +115,8 @@ impl CommandBreaker {
             out.push(byte);
             self.colon = byte == b':' && !self.visible;
             self.hashes = if byte == b'#' { self.hashes + 1 } else { 0 };
-            // Beyond ASCII there are more blanks. A backslash too many does no harm.
+            // Non-ASCII bytes may be whitespace, so treat them as invisible. An extra backslash is
+            // harmless.
             self.visible =
                 !matches!(byte, b'\n' | b'\r') && (self.visible || byte.is_ascii_graphic());
         }
@@ -118,7 +124,7 @@ impl CommandBreaker {
     }
 }
 
-/// Returns the name of a test for a line of its own, as V8's formats have it: without quotation marks.
+/// Escapes newlines so that a test name fits on one line, unquoted, as in V8's formats.
 pub fn on_one_line(name: &str) -> Cow<'_, str> {
     if name.contains('\n') {
         Cow::Owned(name.replace('\n', "\\n"))
@@ -127,8 +133,8 @@ pub fn on_one_line(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns printable text if standard output is a terminal, and otherwise the text itself, for other programs. GitHub
-/// Actions obeys nothing in it.
+/// Sanitises `text` if standard output is a terminal, and otherwise leaves it unchanged for other
+/// programs. In GitHub Actions, workflow commands are always neutralised.
 pub fn for_stdout(text: &str) -> Cow<'_, str> {
     if (text.contains("::") || text.contains("##[")) && is_in_github_actions() {
         return Cow::Owned(without_commands(&printable(text.as_bytes(), false)));
@@ -142,7 +148,7 @@ pub fn for_stdout(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns the sequence at the beginning of a text if it sets colours: `ESC [ numbers m`.
+/// Returns the colour sequence (`ESC [ numbers m`) at the start of `text`, if any.
 fn colors(text: &str) -> Option<&str> {
     let numbers = text.strip_prefix("\x1b[")?;
     let end = numbers.find(|char: char| !(char.is_ascii_digit() || matches!(char, ';' | ':')))?;
@@ -157,7 +163,8 @@ mod tests {
 
     use super::*;
 
-    /// The alternate screen hid the rest of a report, and the title of the window was the test's.
+    /// Regression: a test could hide the report with the alternate screen, and set the window
+    /// title.
     #[test]
     fn a_test_cannot_control_the_terminal() {
         let text =

@@ -1,11 +1,12 @@
-//! Standard output, which may be a terminal, a file on a full disk or a pipe whose reader has gone.
+//! Writes to standard output, which may be a terminal, a file on a full disk or a broken pipe.
 
 use std::io::{self, Write};
 
 use crate::text::printable::{is_in_github_actions, printable, without_commands};
 use crate::text::terminal::{self, Color};
 
-/// The meaning of a piece of text, which colours underline. The words must say it too.
+/// The semantic style of a piece of text. Colour only adds emphasis: the text must be clear without
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// No colour.
@@ -14,15 +15,15 @@ pub enum Style {
     Strong,
     /// A label or a remark.
     Faint,
-    /// What is as it should be.
+    /// A success.
     Good,
-    /// What is not.
+    /// A failure.
     Bad,
-    /// The message of a failure, or the end of a run that has failed.
+    /// A failure message, or the summary of a failed run.
     Message,
     /// The verdict that heads a failure.
     Verdict,
-    /// A place in a file, or the progress of a run.
+    /// A source location, or the progress bar.
     Place,
     /// The percentage in V8's status line.
     Percent,
@@ -45,12 +46,14 @@ impl Style {
     }
 }
 
-/// A writer of whole pieces of text to standard output or another writer. After the first error it writes nothing more:
-/// a reporter never fails a run. Such an error is reported once on standard error, except a broken pipe.
+/// Writes text to standard output or another writer. After the first error, all further output is
+/// discarded, so that a reporter never fails a run. The error is reported once on standard error,
+/// unless it is a broken pipe.
 pub struct Console {
     out: Box<dyn Write + Send>,
     color: bool,
-    /// Returns the width of the terminal, which may change at any time; `None` for a pipe or a file.
+    /// Returns the width of the terminal, which may change at any time; `None` for a pipe or a
+    /// file.
     columns: fn() -> Option<usize>,
     /// Whether GitHub Actions reads the text.
     github: bool,
@@ -63,9 +66,10 @@ impl Console {
         Self::on_stdout(color.is_on())
     }
 
-    /// Creates a console on standard output, with colours also if it is no terminal (`-p color`).
+    /// Creates a console on standard output that uses colours even if it is not a terminal (`-p
+    /// color`).
     pub fn colored(color: Color) -> Self {
-        Self::on_stdout(color.is_on_anywhere())
+        Self::on_stdout(color.is_on_when_requested())
     }
 
     /// Creates a console on standard output, always without colours.
@@ -77,7 +81,7 @@ impl Console {
         Self::over(io::stdout(), color).with_columns(terminal::columns)
     }
 
-    /// Returns the same console as a terminal whose width a function knows.
+    /// Treats the console as a terminal whose width is returned by `columns`.
     #[must_use]
     pub fn with_columns(self, columns: fn() -> Option<usize>) -> Self {
         Self { columns, ..self }
@@ -94,7 +98,7 @@ impl Console {
         }
     }
 
-    /// Returns true if text may be coloured.
+    /// Whether text may be coloured.
     pub fn color(&self) -> bool {
         self.color
     }
@@ -112,8 +116,8 @@ impl Console {
         }
     }
 
-    /// Returns a line behind `indent`, broken between words where the terminal ends. No word is broken, so that names can
-    /// be copied. In a pipe, the line stays whole for those who search it.
+    /// Indents a line and word-wraps it to the terminal's width. Words are never split, so that
+    /// names can be copied. In a pipe, the line is not wrapped, so that it can be searched.
     pub fn wrapped(&self, indent: &str, line: &str) -> String {
         if line.is_empty() {
             return String::new();
@@ -121,8 +125,8 @@ impl Console {
         textwrap::fill(line, self.wrapping(indent).initial_indent(indent))
     }
 
-    /// Returns a text whose lines are broken in the same way. The further rows of an indented line begin after at least
-    /// `hanging` columns.
+    /// Word-wraps each line of `text` like [`Self::wrapped`]. Continuation rows of an indented line
+    /// are indented by at least `hanging` columns.
     pub fn fitted(&self, hanging: usize, text: &str) -> String {
         if self.columns().is_none() {
             return text.to_owned();
@@ -150,17 +154,18 @@ impl Console {
         self.write(format!("{text}\n").as_bytes());
     }
 
-    /// Writes a command for GitHub Actions, such as `::error::text`. All other text is written so that it contains none.
+    /// Writes a GitHub Actions workflow command, such as `::error::text`. Commands in all other
+    /// output are neutralised.
     pub fn command(&mut self, command: &str) {
         self.send(&format!("{}\n", printable(command.as_bytes(), false)));
     }
 
-    /// Writes text and flushes. Of control sequences in it, only colours take effect.
+    /// Writes text and flushes. Control sequences other than colours are escaped.
     pub fn write(&mut self, text: &[u8]) {
         self.write_after("", text);
     }
 
-    /// Writes text after a control sequence of the reporter's own.
+    /// Writes a trusted control sequence, followed by sanitised text.
     pub fn write_after(&mut self, control: &str, text: &[u8]) {
         if control.is_empty() && text.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! What standard output can show: colours, and displays that are drawn repeatedly.
+//! Detects what standard output supports: colours and redrawing.
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
@@ -8,12 +8,12 @@ use flotilla_os::terminal;
 pub use flotilla_os::terminal::{in_foreground, size};
 use serde::{Deserialize, Serialize};
 
-/// When output is coloured.
+/// When to use colours.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Color {
-    /// On a terminal with colours, unless NO_COLOR, CLICOLOR or CLICOLOR_FORCE says otherwise.
+    /// On a colour terminal, unless overridden by NO_COLOR, CLICOLOR or CLICOLOR_FORCE.
     #[default]
     Auto,
     /// Always.
@@ -23,18 +23,20 @@ pub enum Color {
 }
 
 impl Color {
-    /// Returns true if text for standard output is coloured.
+    /// Whether to use colours on standard output.
     pub fn is_on(self) -> bool {
-        self.decide(is_capable(), |name| std::env::var_os(name))
+        self.decide(supports_escapes(), |name| std::env::var_os(name))
     }
 
-    /// Returns true if text is coloured for which the user chose colours, whatever standard output is.
-    pub fn is_on_anywhere(self) -> bool {
+    /// Whether a style that explicitly requests colours should use them, even if standard output is
+    /// not a terminal.
+    pub fn is_on_when_requested(self) -> bool {
         let dumb = std::env::var_os("TERM").is_some_and(|name| name == "dumb");
         self.decide(!dumb, |name| std::env::var_os(name))
     }
 
-    /// Decides for a standard output that is a terminal with colours, or is not. `variable` looks up the environment.
+    /// Decides whether to use colours. `capable` is whether the output supports them, and
+    /// `variable` looks up an environment variable.
     fn decide(self, capable: bool, variable: impl Fn(&str) -> Option<OsString>) -> bool {
         let value = |name| variable(name).filter(|value| !value.is_empty());
         match self {
@@ -48,8 +50,8 @@ impl Color {
     }
 }
 
-/// Returns true if standard output is a terminal that understands control sequences.
-pub fn is_capable() -> bool {
+/// Whether standard output is a terminal that understands control sequences.
+pub fn supports_escapes() -> bool {
     io::stdout().is_terminal() && !is_dumb()
 }
 
@@ -58,19 +60,20 @@ pub fn columns() -> Option<usize> {
     io::stdout().is_terminal().then(|| size().0)
 }
 
-/// Returns true if TERM says that the terminal understands no control sequences, or says nothing.
+/// Whether TERM is unset, empty or `dumb`.
 fn is_dumb() -> bool {
     std::env::var_os("TERM").is_none_or(|name| name.is_empty() || name == "dumb")
 }
 
-/// Returns true if a display can be drawn on standard output repeatedly: not on a terminal that belongs to other
-/// processes (`setsid`).
+/// Whether standard output can be redrawn. This excludes a terminal that belongs to other processes
+/// (`setsid`).
 pub fn can_redraw() -> bool {
-    is_capable() && terminal::owns_output()
+    supports_escapes() && terminal::owns_output()
 }
 
-/// Returns true if keys can be read: standard input and output are the terminal of this process.
-pub fn has_keys() -> bool {
+/// Whether key presses can be read, which requires standard input and output to be this process's
+/// terminal.
+pub fn can_read_keys() -> bool {
     can_redraw() && terminal::owns_input()
 }
 

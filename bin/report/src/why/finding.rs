@@ -1,4 +1,4 @@
-//! All that one run says about one test, and how that compares with earlier runs.
+//! Everything that one run recorded about one test, and how it compares with earlier runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,23 +10,23 @@ use flotilla_messages::{
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
-use super::trail::{MachineParts, TimeSpent, TrailStep, Trails};
+use super::trail::{MachineUsage, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
-use crate::results::failure::{MAX_SUBTESTS, further_subtests, without_uncaught};
+use crate::results::failure::{MAX_SUBTESTS, remaining_subtests, without_uncaught};
 use crate::results::summary::SubtestCounts;
 use crate::text::format::clause;
 
 const SKIPPED: &str = "SKIPPED";
-const NO_VERDICT: &str = "NO VERDICT";
-/// The most lines of a failure's output, and the most characters of each.
+const NO_RESULT: &str = "NO RESULT";
+/// The maximum number of lines shown of a failure's output, and the maximum characters per line.
 const EXCERPT: (usize, usize) = (4, 160);
 
-/// The test that a user asks about.
+/// The test that the user asked about.
 #[derive(Clone, Debug)]
 pub struct AskedTest {
     /// `suite/name`.
     pub path: String,
-    /// The part in brackets; `None`: any.
+    /// The part in parentheses. `None` matches any variation.
     pub variation: Option<String>,
 }
 
@@ -40,7 +40,8 @@ impl AskedTest {
         )
     }
 
-    /// Whether an instance matches. `default` includes `default, strict`; a test that is skipped as a whole has none.
+    /// Whether a variation matches. `default` includes `default, strict`. A test that is skipped
+    /// entirely has an empty variation, which always matches.
     pub fn includes(&self, variation: &str) -> bool {
         let fits = |asked: &String| {
             variation
@@ -50,12 +51,13 @@ impl AskedTest {
         variation.is_empty() || self.variation.as_ref().is_none_or(fits)
     }
 
-    /// Leaves out what a tree says about other variants. `None` if the tree does not know the one that is meant.
+    /// Removes the information about other variants. Returns `None` if the tree does not have the
+    /// requested variant.
     pub fn narrow(&self, mut test: Provenance) -> Option<Provenance> {
         let Some(asked) = &self.variation else {
             return Some(test);
         };
-        // A printed name may go on with a build or a round, which a tree does not know.
+        // A printed name may also include a build or a round, which the tree does not know about.
         let begins_it = |part: &str| {
             asked
                 .strip_prefix(part)
@@ -71,7 +73,7 @@ impl AskedTest {
             lacked.variants.retain(|variant| is_meant(variant));
         }
         test.lacks.retain(|lacked| !lacked.variants.is_empty());
-        (!test.instances.is_empty() || !test.lacks.is_empty() || test.left_out.is_some())
+        (!test.instances.is_empty() || !test.lacks.is_empty() || test.excluded.is_some())
             .then_some(test)
     }
 
@@ -81,30 +83,30 @@ impl AskedTest {
     }
 }
 
-/// What became of one instance of the test.
+/// The result of one instance of the test.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Finding {
     /// The name as reports print it.
     name: String,
-    /// The stable id, which repeats share.
+    /// The stable ID, which is shared by repeats.
     #[serde(skip)]
     pub id: Option<String>,
     #[serde(flatten)]
-    showing: Showing,
-    /// Whether it has a verdict that is not as expected.
+    run_result: RunResult,
+    /// Whether the verdict is unexpected.
     pub unexpected: bool,
     /// The judge's explanation, or why the test did not run.
     reason: Option<String>,
-    /// Further subtests that are not as expected, and the counts of all.
+    /// Additional unexpected subtests, followed by the subtest counts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     subtests: Vec<String>,
     /// The first lines of what a failed attempt printed.
     output: Vec<String>,
-    /// If only some repeats of the test failed in this run: how many, and of how many.
+    /// If only some repeats failed in this run, the number that failed and the total.
     failed_repeats: Option<(usize, usize)>,
     expected: Vec<&'static str>,
     expected_because: Option<String>,
-    /// The outcomes of the attempts that count.
+    /// The outcomes of the valid attempts.
     attempts: Vec<&'static str>,
     differs_on: Option<String>,
     changed_inputs: Option<String>,
@@ -129,7 +131,7 @@ pub struct TestSearch<'a> {
 }
 
 impl<'a> TestSearch<'a> {
-    /// Begins to look in the run with this name, commit and [options](Showing::options).
+    /// Starts a search in the run with this name, commit and [options](RunResult::options).
     pub fn new(
         test: &'a AskedTest,
         run: &'a str,
@@ -147,7 +149,8 @@ impl<'a> TestSearch<'a> {
         }
     }
 
-    /// Takes the next event. `cases` knows the names of the tests that were skipped or did not run.
+    /// Handles the next event. `cases` provides the names of tests that were skipped or did not
+    /// run.
     pub fn event(&mut self, event: &Event, cases: &dyn Cases) {
         self.trails.event(event);
         match &event.kind {
@@ -170,14 +173,14 @@ impl<'a> TestSearch<'a> {
     }
 
     /// Returns what was found, unexpected outcomes first, and the run's machines.
-    pub fn finish(mut self) -> (Vec<Finding>, MachineParts) {
+    pub fn finish(mut self) -> (Vec<Finding>, MachineUsage) {
         if self.is_repeated {
             self.count_repeats();
         }
         self.found.sort_by_cached_key(|one| {
             (
                 !one.unexpected,
-                one.showing.verdict != FLAKY,
+                one.run_result.verdict != FLAKY,
                 one.name.clone(),
             )
         });
@@ -187,7 +190,7 @@ impl<'a> TestSearch<'a> {
     fn count_repeats(&mut self) {
         let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
         for one in self.found.iter_mut().filter(|one| one.id.is_some()) {
-            // The last part of a name is the round.
+            // The last part of a name is the round, so strip it to group the repeats of a test.
             let shared = one
                 .name
                 .rsplit_once(", ")
@@ -204,12 +207,12 @@ impl<'a> TestSearch<'a> {
     }
 
     fn end(&mut self, end: &RunEnd, cases: &dyn Cases) {
-        // A record without an end does not list the tests that were under way.
+        // A truncated record does not list the tests that were in flight as not run, so add them.
         for test in end
             .not_run
             .iter()
             .copied()
-            .chain(self.trails.under_way())
+            .chain(self.trails.in_flight())
             .collect::<BTreeSet<_>>()
         {
             let name = cases.name(test);
@@ -221,7 +224,7 @@ impl<'a> TestSearch<'a> {
                 let placements = self.trails.steps(test).to_vec();
                 self.found.push(Finding {
                     placements,
-                    ..self.finding(&name, NO_VERDICT, because)
+                    ..self.finding(&name, NO_RESULT, because)
                 });
             }
         }
@@ -229,7 +232,7 @@ impl<'a> TestSearch<'a> {
             .skipped_tests()
             .filter(|skipped| self.test.is(&skipped.name))
         {
-            let lifted = if skipped.skip.is_lifted_by_option() {
+            let lifted = if skipped.skip.is_overridden_by_run_skipped() {
                 "; --run-skipped runs it"
             } else {
                 ""
@@ -243,17 +246,17 @@ impl<'a> TestSearch<'a> {
     }
 
     fn finding(&self, name: &TestName, verdict: &'static str, reason: Option<String>) -> Finding {
-        let showing = Showing {
+        let run_result = RunResult {
             run: self.run.to_owned(),
             commit: self.commit.map(String::from),
             verdict,
             options: Arc::clone(&self.options),
             is_repeated: self.is_repeated,
-            ..Showing::default()
+            ..RunResult::default()
         };
         Finding {
             name: name.to_string(),
-            showing,
+            run_result,
             reason,
             ..Finding::default()
         }
@@ -268,15 +271,15 @@ impl<'a> TestSearch<'a> {
         let mut finding = self.finding(
             &report.name,
             verdict,
-            report.why.clone().or_else(|| ending(report)),
+            report.why.clone().or_else(|| exit_description(report)),
         );
-        finding.showing.peer = report.place.peer().map(String::from);
-        finding.showing.duration = report
+        finding.run_result.peer = report.place.peer().map(String::from);
+        finding.run_result.duration = report
             .output
             .as_ref()
             .map(|output| output.duration.as_secs_f64());
         let expectation = report.case.as_ref().map(|case| &case.expectation);
-        finding.showing.may_vary = report.as_expected
+        finding.run_result.may_vary = report.as_expected
             && !report.flaky()
             && expectation.is_some_and(|one| one.outcomes.len() > 1);
         Finding {
@@ -305,14 +308,15 @@ impl<'a> TestSearch<'a> {
     }
 }
 
-/// Returns the next unexpected subtests after the one in the reason, and the counts, if the test has subtests.
+/// Returns a line for each of the first few unexpected subtests that the failure's reason does not
+/// mention, followed by the subtest counts. Empty if the test has no subtests.
 fn subtest_lines(report: &TestReport) -> Vec<String> {
     let mut counts = SubtestCounts::default();
     counts.note(report);
     let Some(counts) = counts.line() else {
         return Vec::new();
     };
-    let others = further_subtests(report).into_iter().take(MAX_SUBTESTS);
+    let others = remaining_subtests(report).into_iter().take(MAX_SUBTESTS);
     others.chain([counts]).collect()
 }
 
@@ -332,12 +336,12 @@ fn excerpt(attempt: &TestReport) -> Vec<String> {
         .collect()
 }
 
-/// Returns how the process of a test that failed has ended.
-fn ending(report: &TestReport) -> Option<String> {
+/// Describes how a failed test's process exited.
+fn exit_description(report: &TestReport) -> Option<String> {
     match (report.outcome, report.output.as_ref()?.exit) {
         (Outcome::Pass | Outcome::Skip, _) => None,
         (Outcome::Timeout, _) => Some(format!(
-            "its time limit was {} s",
+            "its timeout was {} s",
             report.case.as_ref()?.timeout.as_secs_f64()
         )),
         (_, Exit::Code(0)) => report
@@ -351,8 +355,8 @@ fn ending(report: &TestReport) -> Option<String> {
 
 impl Finding {
     /// Compares with the findings of earlier runs, oldest first.
-    pub fn recall(&mut self, runs: &[Vec<Self>]) {
-        // The name of a test that is skipped as a whole ends before the variant.
+    pub fn compare_with_earlier(&mut self, runs: &[Vec<Self>]) {
+        // The name of a test that is skipped entirely has no variant, so compare names by prefix.
         let is_same = |other: &&Self| {
             self.name.starts_with(&other.name)
                 || other.name.starts_with(&self.name)
@@ -360,31 +364,35 @@ impl Finding {
         };
         let same = runs.iter().filter_map(|run| {
             run.iter()
-                .filter(|one| one.showing.verdict != NO_VERDICT)
+                .filter(|one| one.run_result.verdict != NO_RESULT)
                 .find(is_same)
         });
         self.past = TestPast::new(same.map(Self::overall).collect(), &self.overall());
     }
 
-    /// Returns how the test did in its run, all repeats taken together.
-    fn overall(&self) -> Showing {
+    /// Returns the test's overall result in its run, across all repeats.
+    fn overall(&self) -> RunResult {
         let verdict = if self.failed_repeats.is_some() {
             FLAKY
         } else {
-            self.showing.verdict
+            self.run_result.verdict
         };
-        Showing {
+        RunResult {
             verdict,
-            ..self.showing.clone()
+            ..self.run_result.clone()
         }
     }
 
-    /// Returns its name and its exact run time, by which it is recognized in an imported or merged run.
+    /// Returns the name and exact duration, which identify this result in an imported or merged
+    /// run.
     pub fn signature(&self) -> (String, Option<u64>) {
-        (self.name.clone(), self.showing.duration.map(f64::to_bits))
+        (
+            self.name.clone(),
+            self.run_result.duration.map(f64::to_bits),
+        )
     }
 
-    /// Whether the records show when its outcome changed, or that it is flaky.
+    /// Whether the records show that the test's outcome changed, or that the test is flaky.
     pub fn has_changed(&self) -> bool {
         self.failed_repeats.is_some() || !self.past.changes().is_empty()
     }
@@ -399,24 +407,24 @@ impl Finding {
             }
             let mut sheet = Sheet::default();
             timeless.write(&mut sheet);
-            (finding.showing.verdict, sheet.text)
+            (finding.run_result.verdict, sheet.text)
         };
         details(self) == details(other)
     }
 
-    /// Whether the test needed a machine.
+    /// Whether the test was meant to run, rather than skipped.
     pub fn was_to_run(&self) -> bool {
-        self.showing.verdict != SKIPPED
+        self.run_result.verdict != SKIPPED
     }
 
     /// Returns `mjsunit/a (default): PASS on bob in 40 ms`.
     pub fn headline(&self) -> String {
-        let Showing {
+        let RunResult {
             verdict,
             peer,
             duration,
             ..
-        } = &self.showing;
+        } = &self.run_result;
         let ran = duration.map(|secs| format!(" on {} in {}", machine(peer.as_ref()), time(secs)));
         format!("{}: {verdict}{}", self.name, ran.unwrap_or_default())
     }
@@ -448,7 +456,7 @@ impl Finding {
                 .map(|why| format!("{}: {why}", self.expected.join(" or "))),
         );
         let shortcut = |shortcut| match shortcut {
-            Shortcut::Cached => "cached: the result and its times are those of an earlier run",
+            Shortcut::Cached => "cached: the result and its timings are from an earlier run",
             Shortcut::Warm => "warm: it shared a process with other tests",
         };
         sheet.rows("result", self.shortcut.map(shortcut).map(String::from));
@@ -456,12 +464,13 @@ impl Finding {
             "attempts",
             (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
         );
-        if self.showing.verdict != NO_VERDICT {
+        if self.run_result.verdict != NO_RESULT {
             sheet.rows("changed", self.past.changes());
         }
         sheet.rows("changed", self.changed_inputs.clone());
-        // The headline of a verdict names its machine.
-        if self.showing.verdict == NO_VERDICT || !self.placements.iter().all(|step| step.is_obvious)
+        // The headline already shows where a finished test ran.
+        if self.run_result.verdict == NO_RESULT
+            || !self.placements.iter().all(|step| step.is_obvious)
         {
             sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
         }
@@ -477,67 +486,68 @@ impl Finding {
     }
 }
 
-/// The word for a test that both failed and passed in one run.
+/// The label for a test that both failed and passed in one run.
 pub const FLAKY: &str = "FLAKY";
-/// A test is unusually slow from this factor on.
-const SLOWER: f64 = 2.0;
-/// Differences of fewer seconds are noise.
-const NOISE: f64 = 0.05;
+/// The slowdown factor at which a test is reported as unusually slow.
+const SLOWDOWN_FACTOR: f64 = 2.0;
+/// Smaller differences, in seconds, are treated as noise.
+const NOISE_SECS: f64 = 0.05;
 
-/// How a test did in one run.
+/// A test's result in one run.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Showing {
+pub struct RunResult {
     /// The run, as it is named on the command line.
     pub run: String,
     /// The commit that was checked out.
     pub commit: Option<String>,
-    /// The word of the verdict, [`FLAKY`], `SKIPPED` or `NO VERDICT`.
+    /// The verdict's label, [`FLAKY`], `SKIPPED` or `NO RESULT`.
     pub verdict: &'static str,
-    /// The peer that it ran on.
+    /// The peer that ran the test.
     pub peer: Option<String>,
-    /// The run time of its process.
+    /// The duration of the test's process.
     pub duration: Option<f64>,
     /// The options of the run that can change an outcome, each with its value.
     #[serde(skip)]
     pub options: Arc<BTreeSet<String>>,
-    /// Whether its outcome is one of several that the rules allow.
+    /// Whether the outcome is one of several that the rules allow.
     #[serde(skip)]
     pub may_vary: bool,
-    /// Whether the run repeated it, and so could find flakiness that a single attempt misses.
+    /// Whether the run repeated the test, and so could detect flakiness that a single attempt
+    /// misses.
     #[serde(skip)]
     pub is_repeated: bool,
 }
 
-/// Since when a test does something.
+/// The point at which a test's result changed.
 #[derive(Clone, Debug, Serialize)]
 pub struct TurningPoint {
-    /// The last run before that, if one is recorded.
-    before: Option<Showing>,
-    since: Showing,
+    /// The last run before the change, if one is recorded.
+    before: Option<RunResult>,
+    since: RunResult,
 }
 
-/// A test in the runs before one.
+/// A test's history in earlier runs.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct TestPast {
     /// Oldest first.
-    earlier: Vec<Showing>,
-    /// The last change of its verdict.
+    earlier: Vec<RunResult>,
+    /// The most recent change of verdict.
     changed: Option<TurningPoint>,
-    /// The first run in which it was flaky.
+    /// The first run in which the test was flaky.
     flaky: Option<TurningPoint>,
-    /// What is known if it took much longer than before.
+    /// A description of the slowdown, if the test took much longer than before.
     pub slow: Option<String>,
 }
 
 impl TestPast {
     /// Compares a run with those before it, oldest first.
-    pub fn new(earlier: Vec<Showing>, now: &Showing) -> Self {
+    pub fn new(earlier: Vec<RunResult>, now: &RunResult) -> Self {
         let point = |at: usize| TurningPoint {
             before: at.checked_sub(1).and_then(|at| earlier.get(at)).cloned(),
             since: earlier.get(at).unwrap_or(now).clone(),
         };
-        // A flaky test goes back and forth, which is no change.
-        let differs = |one: &Showing| {
+        // A flaky test alternates between results, which does not count as a change.
+        let differs = |one: &RunResult| {
             one.verdict != now.verdict && ![one.verdict, now.verdict].contains(&FLAKY)
         };
         let same_after = |at| {
@@ -600,15 +610,15 @@ impl TurningPoint {
     fn text(&self) -> String {
         let Self { before, since } = self;
         let Some(before) = before else {
-            return format!("{} at least since run {}", since.verdict, since.run);
+            return format!("{} since at least run {}", since.verdict, since.run);
         };
-        let only_in = |(one, other): (&Showing, &Showing)| {
+        let only_in = |(one, other): (&RunResult, &RunResult)| {
             let own: Vec<&str> = one
                 .options
                 .difference(&other.options)
                 .map(String::as_str)
                 .collect();
-            (!own.is_empty()).then(|| format!("; only run {} had {}", one.run, own.join(" ")))
+            (!own.is_empty()).then(|| format!("; only run {} used {}", one.run, own.join(" ")))
         };
         let options: String = [(since, before), (before, since)]
             .into_iter()
@@ -624,7 +634,7 @@ impl TurningPoint {
             (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
             _ => String::new(),
         };
-        // Another machine may be the cause.
+        // If the runs used different machines, name them, since that may be the cause.
         let [now_on, before_on] = [since, before].map(|one| {
             clause(
                 " on ",
@@ -639,7 +649,7 @@ impl TurningPoint {
     }
 }
 
-fn median(runs: &[Showing], counts: &dyn Fn(&Showing) -> bool) -> Option<f64> {
+fn median(runs: &[RunResult], counts: &dyn Fn(&RunResult) -> bool) -> Option<f64> {
     let mut times: Vec<f64> = runs
         .iter()
         .filter(|one| counts(one))
@@ -649,8 +659,9 @@ fn median(runs: &[Showing], counts: &dyn Fn(&Showing) -> bool) -> Option<f64> {
     times.get(times.len().checked_sub(1)? / 2).copied()
 }
 
-/// Compares with the same machine first: if the test was faster there too, the machine is not the explanation.
-fn slow(earlier: &[Showing], now: &Showing) -> Option<String> {
+/// Describes the slowdown if the test took much longer than in earlier runs. Compares with the same
+/// machine first: if the test was faster there too, the machine is not the explanation.
+fn slow(earlier: &[RunResult], now: &RunResult) -> Option<String> {
     let took = now.duration?;
     let place = machine(now.peer.as_ref());
     [(true, "before"), (false, "on other machines")]
@@ -659,13 +670,15 @@ fn slow(earlier: &[Showing], now: &Showing) -> Option<String> {
             let usual = median(earlier, &|one| {
                 one.verdict == now.verdict && (one.peer == now.peer) == same
             })?;
-            (usual > 0.0 && took >= SLOWER * usual && took - usual >= NOISE).then(|| {
-                format!(
-                    "{:.1} times as long on {place} as {than} ({})",
-                    took / usual,
-                    time(usual)
-                )
-            })
+            (usual > 0.0 && took >= SLOWDOWN_FACTOR * usual && took - usual >= NOISE_SECS).then(
+                || {
+                    format!(
+                        "{:.1} times as long on {place} as {than} ({})",
+                        took / usual,
+                        time(usual)
+                    )
+                },
+            )
         })
 }
 
@@ -674,17 +687,18 @@ mod tests {
     use super::*;
 
     fn past(runs: &[(&'static str, Option<&str>, f64)]) -> TestPast {
-        let showing = |(run, &(verdict, peer, duration)): (u32, &(_, Option<&str>, _))| Showing {
-            run: run.to_string(),
-            commit: Some(format!("c{}", run / 2)),
-            verdict,
-            peer: peer.map(String::from),
-            duration: Some(duration),
-            options: Arc::default(),
-            may_vary: false,
-            is_repeated: false,
-        };
-        let mut all: Vec<Showing> = (1..).zip(runs).map(showing).collect();
+        let run_result =
+            |(run, &(verdict, peer, duration)): (u32, &(_, Option<&str>, _))| RunResult {
+                run: run.to_string(),
+                commit: Some(format!("c{}", run / 2)),
+                verdict,
+                peer: peer.map(String::from),
+                duration: Some(duration),
+                options: Arc::default(),
+                may_vary: false,
+                is_repeated: false,
+            };
+        let mut all: Vec<RunResult> = (1..).zip(runs).map(run_result).collect();
         let now = all.pop().unwrap();
         TestPast::new(all, &now)
     }
@@ -711,7 +725,7 @@ mod tests {
             changes("PASS FLAKY PASS FLAKY PASS"),
             "FLAKY since run 2, PASS in run 1: commits c0..c1"
         );
-        assert_eq!(changes("FLAKY PASS"), "FLAKY at least since run 1");
+        assert_eq!(changes("FLAKY PASS"), "FLAKY since at least run 1");
     }
 
     #[test]

@@ -1,8 +1,10 @@
-//! What `runner why` and `--explain` say. docs/how-to/why.md describes the answers, whose types `--json` prints.
+//! The output of `runner why` and `--explain`, which docs/how-to/why.md describes. `--json`
+//! serialises the types in this module.
 //!
-//! An answer is a fold over the events of a run: [`finding`] gathers all about one test, [`trail`] where it went,
-//! what its time went into, and what each machine did. This file puts them together with what the tree says
-//! today, and lays the text out on a [`Sheet`]. Times are in seconds.
+//! The output is computed by folding over a run's events. [`finding`] collects everything about one
+//! test, and [`trail`] tracks where it was scheduled, where its time went, and what each machine
+//! did. This module combines them with the current state of the tree, and lays out the text on a
+//! [`Sheet`]. Times are in seconds.
 
 pub mod finding;
 pub mod trail;
@@ -14,11 +16,12 @@ use finding::Finding;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_suites::{Cause, InstanceProvenance, MatchedRule, Provenance};
 use serde::Serialize;
-use trail::MachineParts;
+use trail::MachineUsage;
 
 use crate::text::format::{clause, date, seconds};
 
-/// The most instances with details, and the most with a line. `--json` has all.
+/// The maximum number of instances shown in detail, and listed at all. `--json` includes every
+/// instance.
 const MAX_DETAILED: usize = 4;
 const MAX_NAMED: usize = 20;
 
@@ -27,9 +30,9 @@ const MAX_NAMED: usize = 20;
 pub struct RunLabel {
     /// The run's number, or its file.
     pub name: String,
-    /// When it began, in seconds since 1970.
+    /// When the run started, in seconds since the Unix epoch.
     pub started: u64,
-    /// The machine of its runner, which answers call "this machine".
+    /// The runner's machine, which answers refer to as "this machine".
     pub machine: String,
     /// The commit that was checked out.
     pub commit: Option<String>,
@@ -45,7 +48,7 @@ pub struct MachinesAnswer {
     /// The run.
     pub run: RunLabel,
     /// The run's machines.
-    pub machines: MachineParts,
+    pub machines: MachineUsage,
 }
 
 /// The answer about a test.
@@ -53,34 +56,34 @@ pub struct MachinesAnswer {
 pub struct TestAnswer {
     /// `suite/name`.
     pub test: String,
-    /// What limits the answer: a record that is missing or damaged, a tree that cannot be read.
+    /// Limitations of the answer, such as a missing or corrupt record, or an unreadable tree.
     pub notes: Vec<String>,
     /// The run, if one is recorded.
     pub run: Option<RunLabel>,
-    /// What became of the test in it.
+    /// The test's results in that run.
     pub results: Vec<Finding>,
-    /// The name that was asked for, with its variant.
+    /// The requested name, including its variant.
     #[serde(skip)]
     pub asked: String,
     /// Why there are no results, if that is known.
     pub absent: Option<String>,
-    /// The changes of its outcome that only the history still has.
+    /// Changes of the test's outcome that are only recorded in the history.
     pub history: Vec<String>,
     /// The run's machines.
-    pub machines: Option<MachineParts>,
-    /// What the tree says now, for each build.
+    pub machines: Option<MachineUsage>,
+    /// The test's current definition in the tree, for each build.
     pub today: Vec<TreeAnswer>,
 }
 
-/// What the tree says now.
+/// A test's current definition in the tree.
 #[derive(Debug, Serialize)]
 pub struct TreeAnswer {
-    /// The engine, after architecture and mode where they mean something.
+    /// The engine, preceded by the architecture and mode where applicable.
     pub build: String,
-    /// The options that were taken over from the run.
+    /// The options that were reused from the run.
     pub options_of_run: Option<String>,
-    /// The options that were not.
-    pub options_left_out: Option<String>,
+    /// The run's options that were not reused.
+    pub omitted_options: Option<String>,
     /// The rules, flags and variants.
     #[serde(flatten)]
     pub test: Provenance,
@@ -104,7 +107,7 @@ impl RunLabel {
 }
 
 impl MachinesAnswer {
-    /// Returns the text for people.
+    /// Formats the answer as human-readable text.
     pub fn text(&self) -> String {
         let mut sheet = Sheet::default();
         self.run.write(&mut sheet);
@@ -114,7 +117,7 @@ impl MachinesAnswer {
 }
 
 impl TestAnswer {
-    /// Returns the text for people.
+    /// Formats the answer as human-readable text.
     pub fn text(&self) -> String {
         let mut sheet = Sheet::default();
         for note in &self.notes {
@@ -126,11 +129,11 @@ impl TestAnswer {
         for TreeAnswer {
             build,
             options_of_run,
-            options_left_out,
+            omitted_options,
             test,
         } in &self.today
         {
-            sheet.heading(&format!("{} in the current tree ({build})", self.test));
+            sheet.heading(&format!("{} in the current checkout ({build})", self.test));
             sheet.rows(
                 "with",
                 options_of_run
@@ -139,9 +142,9 @@ impl TestAnswer {
             );
             sheet.rows(
                 "without",
-                options_left_out
+                omitted_options
                     .iter()
-                    .map(|options| format!("{options}, which the run had")),
+                    .map(|options| format!("{options}, which the run used")),
             );
             write_provenance(test, &mut sheet);
         }
@@ -194,15 +197,16 @@ impl TestAnswer {
 /// Comments are cut to this many characters.
 const MAX_COMMENT_LENGTH: usize = 80;
 
-/// Adds the lines. What holds for only some instances begins with their variants.
+/// Adds the lines for a test's definition. Lines that only apply to some instances are prefixed
+/// with their variants.
 fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
     sheet.rows("file", test.source.clone());
-    sheet.rows("left out", test.left_out.iter().map(ToString::to_string));
+    sheet.rows("excluded", test.excluded.iter().map(ToString::to_string));
     sheet.rows(
-        "left out",
+        "excluded",
         test.not_by_default
             .iter()
-            .map(|why| format!("unless it is named: {why}")),
+            .map(|why| format!("unless selected by name: {why}")),
     );
     let all: Vec<&InstanceProvenance> = test.instances.iter().collect();
     let running: Vec<&InstanceProvenance> = test
@@ -227,7 +231,7 @@ fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
             vec![format!(
                 "{} within {} s{because}",
                 one.expected.join(" or "),
-                one.time_limit.unwrap_or_default()
+                one.timeout.unwrap_or_default()
             )]
         }),
     );
@@ -261,7 +265,7 @@ fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
         "runs in",
         (!variants.is_empty()).then(|| variants.join(separator)),
     );
-    // Without instances, the question was about a variant that the test lacks.
+    // If there are no instances, the user asked about a variant that the test does not have.
     let lacks = test
         .lacks
         .iter()
@@ -312,13 +316,13 @@ fn lines(
     groups.into_iter().map(line).collect()
 }
 
-/// The most names in a list. `--json` has all.
+/// The maximum number of names in a list. `--json` includes all of them.
 const MAX_NAMES: usize = 4;
 
-/// The column in which the text of a line with a label begins.
+/// The column at which the text of a labelled line starts.
 pub const TEXT_COLUMN: usize = 11;
 
-/// Text that is being laid out.
+/// A builder for text with labelled rows.
 #[derive(Debug, Default)]
 pub struct Sheet {
     text: String,
@@ -357,7 +361,7 @@ impl Sheet {
     }
 }
 
-/// `3 ms`, `1.20 s`.
+/// Formats a number of seconds as `3 ms` or `1.20 s`.
 pub fn time(secs: f64) -> String {
     if secs < 0.9995 {
         format!("{:.0} ms", secs * 1000.0)
@@ -366,7 +370,7 @@ pub fn time(secs: f64) -> String {
     }
 }
 
-/// `a, b, c, d and 7 more`.
+/// Formats a list of names as `a, b, c, d and 7 more`.
 pub fn some_of(names: &[String]) -> String {
     match names.split_at_checked(MAX_NAMES) {
         Some((first, rest)) if rest.len() > 1 => {
@@ -376,7 +380,7 @@ pub fn some_of(names: &[String]) -> String {
     }
 }
 
-/// Takes pairs of a text and a name, and returns each text once, with its names.
+/// Groups `(text, name)` pairs by text, in order of first appearance.
 pub fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     let mut places = HashMap::new();

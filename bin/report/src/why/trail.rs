@@ -1,4 +1,5 @@
-//! Where a test went and why, and what its time went into. `--explain` prints this for every test while it happens.
+//! Where a test was scheduled and why, and where its time went. `--explain` prints this live for
+//! every test.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flotilla_messages::{
-    CaseId, Cases, Event, EventKind, PeerNews, PeerPart, Place, Placement, Reporter, TestReport,
+    CaseId, Cases, Event, EventKind, PeerRole, PeerUpdate, Place, Placement, Reporter, TestReport,
     Why,
 };
 use serde::Serialize;
@@ -15,14 +16,14 @@ use super::{Sheet, grouped, machine, some_of, time};
 use crate::text::format::bytes;
 use crate::text::stream::Console;
 
-/// Follows the tests of a run. It keeps only those that are under way.
+/// Tracks the tests of a run, retaining only those in flight.
 #[derive(Debug, Default)]
 pub struct Trails {
-    /// The machines so far.
-    pub machines: MachineParts,
-    /// How many tests were listed by when.
+    /// What each machine has contributed so far.
+    pub machines: MachineUsage,
+    /// The number of tests listed so far, with the time of each update.
     listings: Vec<(u64, f64)>,
-    under_way: BTreeMap<CaseId, Vec<TrailStep>>,
+    in_flight: BTreeMap<CaseId, Vec<TrailStep>>,
 }
 
 /// One placement of a test.
@@ -31,41 +32,42 @@ pub struct TrailStep {
     at: f64,
     peer: Option<String>,
     attempt: u32,
-    /// The reason as a word, for programs.
+    /// The machine-readable reason.
     cause: &'static str,
-    /// The reason for people.
+    /// The human-readable reason.
     pub reason: String,
     /// When the test was listed.
     #[serde(skip)]
     listed: f64,
-    /// Whether it was simply its turn, on the only machine.
+    /// Whether the test was simply next in line, on the only machine.
     #[serde(skip)]
     pub is_obvious: bool,
 }
 
-/// The parts of the time from the run's start to a test's verdict.
+/// A breakdown of the time from the start of the run to a test's verdict.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct TimeSpent {
-    /// Until it was listed.
+    /// Until the test was listed.
     listed: f64,
-    /// Until it was first given to a machine, without `inputs`.
+    /// Until the test was first assigned to a machine, excluding `inputs`.
     waiting: f64,
-    /// While it waited, the peer that would run it was dialled, was sent the inputs and laid them out.
+    /// The part of the wait spent connecting to the test's peer, sending its inputs and setting
+    /// them up.
     inputs: f64,
-    /// From its first placement to the one that counts.
+    /// From the first placement to the one that produced the verdict.
     earlier_placements: f64,
-    /// At the machine, until its process started.
+    /// Queued on the machine, until the process started.
     queued: f64,
-    /// On the way to the peer and back, and being judged there.
+    /// In transit to and from the peer, and being judged there.
     sent: f64,
-    /// The run time of its process.
+    /// The duration of the process.
     run: f64,
-    /// The rest, until its verdict.
+    /// The remainder, until the verdict.
     judged: f64,
 }
 
 impl Trails {
-    /// Takes the next event of the run.
+    /// Handles the next event of the run.
     pub fn event(&mut self, event: &Event) {
         self.machines.event(event);
         let at = event.elapsed.as_secs_f64();
@@ -73,7 +75,7 @@ impl Trails {
             EventKind::Listed { tests, .. } => self.listings.push((*tests, at)),
             EventKind::Placed(placement) => {
                 let step = self.step(at, placement);
-                self.under_way.entry(placement.test).or_default().push(step);
+                self.in_flight.entry(placement.test).or_default().push(step);
             }
             _ => {}
         }
@@ -125,22 +127,23 @@ impl Trails {
     }
 
     /// Returns the tests that were placed and have no verdict.
-    pub fn under_way(&self) -> impl Iterator<Item = CaseId> {
-        self.under_way.keys().copied()
+    pub fn in_flight(&self) -> impl Iterator<Item = CaseId> {
+        self.in_flight.keys().copied()
     }
 
-    /// Returns the placements of a test that is under way.
+    /// Returns the placements of a test that is in flight.
     pub fn steps(&self, test: CaseId) -> &[TrailStep] {
-        self.under_way.get(&test).map_or(&[], Vec::as_slice)
+        self.in_flight.get(&test).map_or(&[], Vec::as_slice)
     }
 
-    /// Forgets a test that has its verdict by this event. Returns its placements, and its times if it was placed.
+    /// Stops tracking a finished test. Returns its placements, and its time breakdown if it was
+    /// placed.
     pub fn finish(
         &mut self,
         event: &Event,
         report: &TestReport,
     ) -> (Vec<TrailStep>, Option<TimeSpent>) {
-        let steps = self.under_way.remove(&report.test).unwrap_or_default();
+        let steps = self.in_flight.remove(&report.test).unwrap_or_default();
         let counts = |step: &&TrailStep| {
             (step.peer.as_deref(), step.attempt) == (report.place.peer(), report.attempt)
         };
@@ -178,8 +181,8 @@ impl fmt::Display for TrailStep {
     }
 }
 
-/// Formats as `listed 2 ms, waiting 1.20 s (96%), queued 1 ms, run 40 ms`: the largest part has its share.
-/// Parts below a millisecond are left out.
+/// Formats as `listed 2 ms, waiting 1.20 s (96%), queued 1 ms, run 40 ms`, with a percentage for
+/// the largest part. Omits parts below a millisecond.
 impl fmt::Display for TimeSpent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [
@@ -210,7 +213,8 @@ impl fmt::Display for TimeSpent {
     }
 }
 
-/// A reporter that prints each placement, what each test's time went into, and at the end the machines.
+/// A reporter that prints each placement, each test's time breakdown, and finally a table of the
+/// machines.
 pub struct Explain {
     console: Console,
     cases: Arc<dyn Cases>,
@@ -218,7 +222,7 @@ pub struct Explain {
 }
 
 impl Explain {
-    /// Creates a reporter that writes to `console` and gets the names of tests from `cases`.
+    /// Creates a reporter that writes to `console` and looks up test names in `cases`.
     pub fn new(console: Console, cases: Arc<dyn Cases>) -> Self {
         Self {
             console,
@@ -274,44 +278,44 @@ impl Reporter for Explain {
     }
 }
 
-/// The machines of a run.
+/// What each machine contributed to a run.
 #[derive(Debug, Default, Serialize)]
-pub struct MachineParts {
-    /// Why no peer could be asked at all.
+pub struct MachineUsage {
+    /// The reason why no peer could be used at all.
     local_only: Option<String>,
     local: WorkDone,
-    peers: BTreeMap<String, PeerStory>,
+    peers: BTreeMap<String, PeerActivity>,
 }
 
 #[derive(Debug, Default, Serialize)]
 struct WorkDone {
     /// The number of verdicts.
     tests: u64,
-    /// The sum of the run times of the attempts that count.
+    /// The total duration of the valid attempts.
     busy: f64,
 }
 
 #[derive(Debug, Default, Serialize)]
-struct PeerStory {
+struct PeerActivity {
     #[serde(flatten)]
     work: WorkDone,
-    /// When it first joined.
+    /// When the peer first joined.
     joined: Option<f64>,
-    /// Why it has not joined, or has left without a result; `None` if any result came from it.
+    /// Why the peer did not join, or left without a result. `None` if it returned any result.
     not_used: Option<String>,
     bytes_sent: u64,
-    /// Each time that it left before the end.
+    /// Each time the peer left before the end of the run.
     lost: Vec<Departure>,
-    /// The tests that failed or were skipped there, but not here.
+    /// The tests that failed or were skipped on the peer, but not locally.
     differing: Vec<String>,
-    /// The number of its results that this machine was to confirm.
+    /// The number of the peer's results that were scheduled for confirmation.
     rechecked: u64,
     #[serde(skip)]
-    is_here: bool,
-    /// Since when it is being prepared.
+    is_joined: bool,
+    /// When the current preparation started.
     #[serde(skip)]
     preparing: Option<f64>,
-    /// When it was last prepared: dialled, sent the inputs, and laying them out.
+    /// The time span of the last preparation: connecting, sending the inputs, and setting them up.
     #[serde(skip)]
     prepared: Range<f64>,
 }
@@ -322,31 +326,31 @@ struct Departure {
     reason: String,
 }
 
-impl PeerStory {
-    fn waits(&mut self, reason: &str) {
+impl PeerActivity {
+    fn note_unused(&mut self, reason: &str) {
         if self.joined.is_none() || self.not_used.is_some() {
             self.not_used = Some(reason.to_owned());
         }
     }
 
-    fn change(&mut self, at: f64, part: &PeerPart) {
+    fn change(&mut self, at: f64, part: &PeerRole) {
         let since = self.preparing.take();
         match part {
-            PeerPart::Asked => {
+            PeerRole::Asked => {
                 self.preparing = Some(at);
-                self.waits("it was asked, but was not ready yet");
+                self.note_unused("it was contacted, but was not ready yet");
             }
-            PeerPart::Idle { reason } => self.waits(reason),
-            PeerPart::Joined { sent } => {
-                self.waits("it joined, but no verdict came from it");
+            PeerRole::Idle { reason } => self.note_unused(reason),
+            PeerRole::Joined { sent } => {
+                self.note_unused("it joined, but returned no results");
                 self.joined.get_or_insert(at);
                 self.bytes_sent = self.bytes_sent.saturating_add(*sent);
-                self.is_here = true;
+                self.is_joined = true;
                 self.prepared = since.unwrap_or(at)..at;
             }
-            PeerPart::Out { reason } => {
-                self.waits(reason);
-                if std::mem::take(&mut self.is_here) {
+            PeerRole::Out { reason } => {
+                self.note_unused(reason);
+                if std::mem::take(&mut self.is_joined) {
                     self.lost.push(Departure {
                         at,
                         reason: reason.clone(),
@@ -357,18 +361,18 @@ impl PeerStory {
     }
 }
 
-impl MachineParts {
-    /// Takes the next event of the run.
+impl MachineUsage {
+    /// Handles the next event of the run.
     pub fn event(&mut self, event: &Event) {
         let at = event.elapsed.as_secs_f64();
         match &event.kind {
             EventKind::RunStarted(header) => self.local_only.clone_from(&header.local_only),
-            EventKind::Peer(PeerNews { peer, part }) => self.peer(peer).change(at, part),
+            EventKind::Peer(PeerUpdate { peer, part }) => self.peer(peer).change(at, part),
             EventKind::Sending { peer, sent, total } => {
                 let peer = self.peer(peer);
-                if !peer.is_here {
+                if !peer.is_joined {
                     peer.preparing.get_or_insert(at);
-                    peer.waits(&format!(
+                    peer.note_unused(&format!(
                         "it was not ready yet: {} of {} of inputs were sent",
                         bytes(*sent),
                         bytes(*total)
@@ -395,11 +399,11 @@ impl MachineParts {
         }
     }
 
-    fn peer(&mut self, name: &str) -> &mut PeerStory {
+    fn peer(&mut self, name: &str) -> &mut PeerActivity {
         self.peers.entry(name.to_owned()).or_default()
     }
 
-    fn used(&mut self, name: &str) -> &mut PeerStory {
+    fn used(&mut self, name: &str) -> &mut PeerActivity {
         let peer = self.peer(name);
         peer.not_used = None;
         peer
@@ -412,14 +416,14 @@ impl MachineParts {
         }
     }
 
-    /// Returns how many peers run tests now; `None` if none can be asked.
+    /// Returns the number of peers currently running tests, or `None` if the run is local-only.
     pub fn present(&self) -> Option<usize> {
         self.local_only
             .is_none()
-            .then(|| self.peers.values().filter(|peer| peer.is_here).count())
+            .then(|| self.peers.values().filter(|peer| peer.is_joined).count())
     }
 
-    /// Returns how much of a span of time went into preparing a machine.
+    /// Returns how much of a time span was spent preparing a machine.
     pub fn preparing(&self, place: &Place, span: Range<f64>) -> f64 {
         let peer = place.peer().and_then(|name| self.peers.get(name));
         peer.map_or(0.0, |peer| {
@@ -511,7 +515,7 @@ impl MachineParts {
 mod tests {
     use std::time::{Duration, UNIX_EPOCH};
 
-    use flotilla_messages::{PeerNews, PeerPart, Place, RunStats};
+    use flotilla_messages::{PeerRole, PeerUpdate, Place, RunStats};
 
     use super::*;
 
@@ -530,9 +534,9 @@ mod tests {
                 why: Why::Heavy,
             }))
         };
-        let joined = EventKind::Peer(PeerNews {
+        let joined = EventKind::Peer(PeerUpdate {
             peer: "bob".into(),
-            part: PeerPart::Joined { sent: 0 },
+            part: PeerRole::Joined { sent: 0 },
         });
         let mut trails = Trails::default();
         for (second, kind) in (1..).zip([listed(2), listed(5), placed(1), joined, placed(2)]) {

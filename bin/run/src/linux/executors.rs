@@ -1,4 +1,4 @@
-//! Turns the settings `[launch]` and `[remote]` into the executors of a run.
+//! Builds a run's executors from the `[launch]` and `[remote]` settings.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -13,61 +13,63 @@ use flotilla_net::join::{JoinKeys, JoinSecret, SecretError};
 
 use crate::request::{LaunchTable, Machines, RemoteTable, RemoteUrl, Request, expanded};
 
-/// Why the settings of ssh, Slurm or Remote Execution cannot be followed.
+/// An error in the settings for ssh, Slurm or Remote Execution.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutorsError {
-    /// An argument of `sbatch` would keep it from naming its job.
-    #[error("--slurm-args cannot have {0}: runner needs the id of the job at once")]
+    /// An argument would prevent `sbatch` from printing its job id.
+    #[error("--slurm-args cannot include {0}: runner needs sbatch to print the job id immediately")]
     SilentSbatch(String),
-    /// There is no directory for the files that the jobs of Slurm read.
-    #[error("--slurm needs a directory that the nodes share: set launch.slurm.directory")]
+    /// There is no shared directory for the files that Slurm jobs read.
+    #[error("--slurm needs a directory that the nodes share\nhelp: set launch.slurm.directory")]
     NoSharedDirectory,
-    /// Workers could not prove that they belong to the run.
+    /// There is no usable secret with which workers can authenticate.
     #[error("--listen: {0}")]
     Secret(#[from] SecretError),
     /// The port for workers cannot be opened.
     #[error("cannot listen at {0} (--listen): {1}")]
     Listen(SocketAddr, #[source] std::io::Error),
-    /// The directory with builds for other platforms is none.
+    /// The path to the worker binaries for other platforms is not a directory.
     #[error("launch.worker-binaries: {} is not a directory", .0.display())]
     NoBinaries(PathBuf),
-    /// A key is named without its certificate.
+    /// A key is configured without its certificate.
     #[cfg(feature = "remote")]
     #[error("remote.key needs remote.certificate")]
     NoCertificate,
-    /// Files for TLS are named for an address without it.
+    /// TLS files are configured for an address that does not use TLS.
     #[cfg(feature = "remote")]
     #[error("remote.ca and remote.certificate need an address that begins with grpcs://")]
     NoTls,
-    /// This program lacks the feature `remote`.
+    /// This program was built without the `remote` feature.
     #[cfg(not(feature = "remote"))]
     #[error(
-        "this runner was built without --remote: build it with the feature `remote`, which is a default"
+        "this runner was built without support for --remote\nhelp: rebuild it with the `remote` feature, which is enabled by default"
     )]
     NotBuilt,
 }
 
-/// The executors that a run starts or calls itself.
+/// The executors that a run launches or calls directly, without a daemon.
 #[derive(Default)]
 pub(super) struct Executors {
-    /// All of them, with different names.
+    /// All executors. Their names are unique.
     pub(super) targets: Vec<Target>,
     /// How the workers are started.
     pub(super) launch: LaunchOptions,
-    /// The address of `--listen`, and the keys of the run.
+    /// The `--listen` address and the run's keys.
     pub(super) listen: Option<(SocketAddr, JoinKeys)>,
-    /// The gateway of `--remote`.
+    /// The gateway for `--remote`.
     pub(super) gateway: Option<Arc<dyn Gateway>>,
 }
 
-/// Arguments with which `sbatch` does not print the id of its job at once, so that the job could not be cancelled.
-const SILENCING: [&str; 7] = ["-Q", "--qu", "--qui", "--quie", "--quiet", "-W", "--wait"];
+/// Arguments that stop `sbatch` from printing its job id immediately, which would make the job
+/// impossible to cancel.
+const SBATCH_ARGS_WITHOUT_JOB_ID: [&str; 7] =
+    ["-Q", "--qu", "--qui", "--quie", "--quiet", "-W", "--wait"];
 
 fn resolved(path: &Path, root: &Path) -> PathBuf {
     root.join(expanded(path).unwrap_or_else(|| path.into()))
 }
 
-/// Returns the files that may have credentials and be among the inputs of a tree.
+/// Returns the files that may contain credentials and could end up among a tree's inputs.
 pub(super) fn credentials(machines: &Machines, root: &Path) -> Vec<PathBuf> {
     let Machines { remote, launch, .. } = machines;
     let keys = [&remote.key, &remote.certificate, &launch.join.secret_file];
@@ -79,10 +81,11 @@ pub(super) fn credentials(machines: &Machines, root: &Path) -> Vec<PathBuf> {
 }
 
 impl Executors {
-    /// Starts nothing. Relative paths begin at the root, and `program` is this program.
+    /// Validates the settings without starting anything. Relative paths are resolved against the
+    /// root, and `program` is the current executable.
     ///
     /// # Errors
-    /// What is wrong with the settings.
+    /// Fails if the settings are invalid.
     pub(super) fn new(request: &Request, program: &Path) -> Result<Self, ExecutorsError> {
         let machines = &request.machines;
         let root = &request.subject.root;
@@ -124,7 +127,7 @@ impl Executors {
             if let Some(word) = slurm
                 .args
                 .iter()
-                .find(|word| SILENCING.contains(&word.as_str()))
+                .find(|word| SBATCH_ARGS_WITHOUT_JOB_ID.contains(&word.as_str()))
             {
                 return Err(ExecutorsError::SilentSbatch(word.clone()));
             }
@@ -173,12 +176,12 @@ impl Executors {
         Ok(all)
     }
 
-    /// Whether there are none, and none can join.
+    /// Whether there are no executors and none can join later.
     pub(super) fn is_empty(&self) -> bool {
         self.targets.is_empty() && self.listen.is_none()
     }
 
-    /// Opens the port of `--listen`, if there is one.
+    /// Opens the `--listen` port, if one is configured.
     pub(super) fn open_join_listener(&mut self) -> Result<(), ExecutorsError> {
         if let Some((address, keys)) = &self.listen {
             let join_listener = JoinListener::open(keys, Some(*address));
@@ -223,7 +226,7 @@ fn gateway(
     }
     if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
         notice!(
-            "runner: warning: remote.headers go to {} unencrypted: use grpcs://",
+            "runner: warning: remote.headers are sent to {} unencrypted\nhelp: use grpcs://",
             url.authority
         );
     }
@@ -248,7 +251,7 @@ fn gateway(
     })))
 }
 
-/// Whether `HOST[:PORT]` certainly is this machine.
+/// Whether `HOST[:PORT]` is known to refer to this machine.
 #[cfg(feature = "remote")]
 fn is_loopback(authority: &str) -> bool {
     let host = match authority.strip_prefix('[') {
@@ -274,8 +277,8 @@ fn gateway(
     Err(ExecutorsError::NotBuilt)
 }
 
-/// Returns the directory in which an installation has static workers, if there is one: `PREFIX/lib/flotilla`, where this
-/// program is in `PREFIX/bin`.
+/// Returns the installation's directory of static worker binaries, if it exists:
+/// `PREFIX/lib/flotilla` for a program in `PREFIX/bin`.
 fn installed_workers(program: &Path) -> Option<PathBuf> {
     let bin = program.parent().filter(|dir| dir.ends_with("bin"))?;
     Some(bin.with_file_name("lib").join("flotilla")).filter(|dir| dir.is_dir())

@@ -1,4 +1,5 @@
-//! The fingerprints of engines that are scripts. Only the script is sent, so each machine may start another program for it.
+//! Fingerprints engines that are wrapper scripts. Only the script is sent to other machines, so it
+//! may start a different program on each of them.
 
 use std::path::Path;
 
@@ -7,10 +8,10 @@ use flotilla_messages::{Exit, ListRunner};
 use flotilla_store::engine::arch_of;
 use flotilla_suites::Inputs;
 
-use crate::engine_version::{Unusable, ask, version_args};
+use crate::engine_version::{VersionQueryError, query_version, version_args};
 use crate::request::Request;
 
-/// Asks each script among the engines for its version. Warns about those that give no usable answer.
+/// Queries the version of each engine that is a script, and warns if the output is unusable.
 pub(super) fn fingerprints(
     request: &Request,
     inputs: &Inputs,
@@ -26,12 +27,12 @@ pub(super) fn fingerprints(
             Some(outside) => &outside.place,
             None => script.strip_prefix(&request.subject.root).unwrap_or(script),
         };
-        let answer = ask_twice(runner, script, args);
+        let answer = query_twice(runner, script, args);
         let problem = match answer {
             Ok(answer) => {
-                // A usage message may name the version too, so it is still compared.
+                // A usage message may include the version too, so the output is still compared.
                 let problem =
-                    (answer.exit != Exit::Code(0)).then_some(Unusable::Fails(answer.exit));
+                    (answer.exit != Exit::Code(0)).then_some(VersionQueryError::Fails(answer.exit));
                 let argv = [&[place.to_string_lossy().into_owned()], args].concat();
                 fingerprints.push(EngineFingerprint { argv, answer });
                 problem
@@ -40,8 +41,8 @@ pub(super) fn fingerprints(
         };
         if let Some(problem) = problem {
             notice!(
-                "runner: warning: other machines may test another engine: {} is a script, and with {}, {problem}; \
-                 set fingerprint-args in runner.toml to arguments that print its version, or to []",
+                "runner: warning: other machines may test another engine: {} is a script, and with {}, {problem}\n\
+                 help: set fingerprint-args in runner.toml to arguments that print its version, or to []",
                 script.display(),
                 args.join(" ")
             );
@@ -54,14 +55,14 @@ fn is_script(path: &Path) -> bool {
     path.is_file() && arch_of(path).is_none()
 }
 
-fn ask_twice(
+fn query_twice(
     runner: &dyn ListRunner,
     script: &Path,
     args: &[String],
-) -> Result<VersionAnswer, Unusable> {
-    let answer = ask(runner, script, args)?;
-    if ask(runner, script, args)? != answer {
-        return Err(Unusable::Varies);
+) -> Result<VersionAnswer, VersionQueryError> {
+    let answer = query_version(runner, script, args)?;
+    if query_version(runner, script, args)? != answer {
+        return Err(VersionQueryError::Varies);
     }
     Ok(answer)
 }

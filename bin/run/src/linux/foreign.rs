@@ -1,4 +1,4 @@
-//! Builds for another processor than this machine's. Their tests are left to peers.
+//! Detects builds for a CPU architecture that this machine cannot run. Their tests run on peers.
 
 use std::env::consts::ARCH;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::tree::engines::program_file;
 pub struct ForeignBuild {
     /// The [number](flotilla_messages::Entry::build) of the build.
     pub(super) number: u32,
-    /// The first of its programs that is for another processor.
+    /// The build's first program that targets another architecture.
     program: PathBuf,
     arch: &'static str,
 }
@@ -40,7 +40,7 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
         let Some(arch) = arch_of(&program).filter(|arch| *arch != ARCH) else {
             continue;
         };
-        // A program that must be confined is not tried.
+        // A program that must be sandboxed cannot be spawned here just to see whether it starts.
         let can_run = if request.subject.sandbox {
             runs_here(arch)
         } else {
@@ -57,15 +57,17 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
     let prefix = request.invocation.command_prefix.as_deref();
     if prefix.is_some_and(|prefix| !prefix.is_empty()) {
         for build in found.drain(..) {
-            notice!("runner: {build}, so --command-prefix is taken for an emulator");
+            notice!("runner: {build}, so --command-prefix is assumed to be an emulator");
         }
     }
     found
 }
 
-/// Whether the kernel starts a program of another architecture: in a 32-bit mode, or through an emulator of binfmt_misc.
+/// Whether the kernel can start a program for another architecture, in 32-bit mode or through a
+/// binfmt_misc emulator.
 ///
-/// Only an attempt tells. Some processors lack that mode, and a container has the emulators of its host, but not their list.
+/// The only reliable check is to try: some CPUs lack a 32-bit mode, and a container inherits its
+/// host's emulators but cannot list them.
 fn starts(program: &Path) -> bool {
     let mut command = Command::new(program);
     command
@@ -75,7 +77,7 @@ fn starts(program: &Path) -> bool {
     let Ok(mut child) = command.spawn() else {
         return false;
     };
-    // Both calls fail only if the process is gone already.
+    // Both calls fail only if the process has already exited.
     let _ = child.kill();
     let _ = child.wait();
     true

@@ -1,4 +1,4 @@
-//! Finds the peers that can run tests of this run, or the reason why none can.
+//! Finds the peers that can run tests for this run, or the reason why none can.
 
 use std::cmp::Reverse;
 use std::env::consts::ARCH;
@@ -15,20 +15,20 @@ use flotilla_execution::pool::Permits;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question};
 use flotilla_messages::port::work::WORK_PORT;
-use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
+use flotilla_messages::{Fingerprint, PeerRole, PeerUpdate, Reporter};
 use flotilla_net::Endpoint;
 use flotilla_net::host::{self, HostError};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, HomeError, Identity};
-use flotilla_net::trust::{Ledger, Policy};
+use flotilla_net::trust::{PersistentTrust, Policy};
 use flotilla_os::machine::allow_open_files;
 use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
-use flotilla_store::engine::{SurveyError, arch_of, runs_here, runs_on, survey};
+use flotilla_store::engine::{RequirementsError, arch_of, requirements, runs_here, runs_on};
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
+use flotilla_suites::{Inputs, LocalOnly, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
 
 use super::executors::{Executors, ExecutorsError, credentials};
@@ -39,76 +39,81 @@ use crate::request::{CacheMode, Machines, Request};
 use crate::slots::descriptors_for;
 use crate::tree::environment;
 
-/// How long the daemon may take to answer; tests then start without it.
+/// How long to wait for the daemon before starting the tests without it.
 const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the daemon may take if the user has asked for its peers: a busy machine needs them most.
+/// How long to wait for the daemon if the user asked for peers. A busy machine is slow to respond,
+/// but needs peers the most.
 const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
-/// The default of `peer-timeout`, in seconds.
+/// The default for `peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
-/// The default of `--infra-wait`, in seconds.
+/// The default for `--infra-wait`, in seconds.
 const DEFAULT_INFRA_WAIT: u32 = 60;
-/// That default with `--listen`: the jobs of a service for CI start minutes apart.
+/// The default for `--infra-wait` with `--listen`, in seconds. CI jobs can start minutes apart.
 const DEFAULT_WAIT_FOR_WORKERS: u32 = 300;
-/// The file descriptors that a run asks for if any number of workers may join it.
+/// The number of file descriptors to request when any number of workers may join.
 const DESCRIPTORS_FOR_WORKERS: u64 = 4096;
-/// The most strangers that a run records. Anybody on the network can make up thousands.
-const MAX_STRANGERS: usize = 32;
+/// The maximum number of untrusted peers that a run records. Without a limit, anyone on the network
+/// could flood the record with fake peers.
+const MAX_UNTRUSTED: usize = 32;
 
 /// The other machines that a run can use.
 #[derive(Default)]
 pub struct Network {
     /// The peers, if any may be used.
     pub(super) peers: Option<PeersOptions>,
-    /// Why none may be used.
+    /// Why no peers can be used.
     pub why_not: Option<NoPeers>,
-    /// Why only workers and the gateway are used, and no peers with daemons.
+    /// Why peers with daemons are not used, when the run still has workers or a gateway.
     pub(super) why_no_daemons: Option<NoPeers>,
-    /// Machines that the daemon knows but the run cannot use, with the reasons.
-    pub unusable: Vec<PeerNews>,
+    /// Machines that the daemon has discovered but the run cannot use, with the reasons.
+    pub unusable: Vec<PeerUpdate>,
     /// The builds that this machine cannot run.
     pub(super) foreign: Vec<ForeignBuild>,
-    /// The executors that the run starts or calls itself.
+    /// The executors that the run launches or calls directly.
     executors: Executors,
-    /// The session with the local daemon, which holds this run's claim on slots and reports changes of peers.
+    /// The session with the local daemon, which holds this run's claim on slots and reports changes
+    /// of peers.
     daemon: Option<(DaemonSession, JoinHandle<()>)>,
 }
 
-/// Why a run uses no peers. The text reads well after "all tests run on this machine: ".
+/// Why a run uses no peers. The message is worded to follow "all tests run on this machine: ".
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
 pub struct NoPeers {
     #[source]
     reason: Box<PeersError>,
-    /// True if the user does not count on peers. Then only `runner why` shows the reason.
+    /// Whether having no peers is normal, because the user is not relying on them. If so, only
+    /// `runner why` shows the reason.
     pub is_expected: bool,
 }
 
-/// How much the user counts on peers with daemons.
+/// How much the user relies on peers with daemons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reliance {
-    /// They are used if they are there.
+    /// Peers are used if available.
     Optional,
-    /// As `Optional`, but the user has named a home, which must have an identity.
+    /// Like `Optional`, but the user specified a home directory, which must contain an identity.
     OnHome,
     /// `--network` is set, or some tests can run nowhere else.
     Required,
-    /// `--peer` names them.
+    /// The peers are listed with `--peer`.
     Named,
 }
 
 impl Reliance {
-    fn is_asked_for(self) -> bool {
+    fn is_requested(self) -> bool {
         matches!(self, Self::Required | Self::Named)
     }
 
-    /// Turns an error into the reason why no peers are used, which is no surprise if peers are just not set up.
+    /// Converts an error to the reason why no peers are used. The reason is marked as expected if
+    /// peers are simply not set up.
     fn no_peers(self, reason: PeersError) -> NoPeers {
         let is_expected = match reason {
             PeersError::Off => true,
             PeersError::NoIdentity(_) => self == Self::Optional,
             PeersError::NoHome
             | PeersError::NoneUsable(_)
-            | PeersError::Connect(ConnectError::Nobody { .. }) => !self.is_asked_for(),
+            | PeersError::Connect(ConnectError::Nobody { .. }) => !self.is_requested(),
             _ => false,
         };
         NoPeers {
@@ -124,18 +129,18 @@ pub enum NoExecutors {
     /// This machine has no slots.
     #[error("cannot run tests with --local-jobs=0: {0}")]
     NoSlots(#[source] NoPeers),
-    /// A build is for another processor.
+    /// A build targets another CPU architecture.
     #[error(
         "{0}, which this machine cannot run, and no peer is used: {1}\n    \
         to run it in an emulator: --command-prefix"
     )]
     Foreign(ForeignBuild, #[source] NoPeers),
-    /// Failures are to be compared with a baseline, which only this machine does.
+    /// Failures must be compared with a baseline, which can only run on this machine.
     #[error("--baseline cannot be used, since {0}: the baseline runs on this machine")]
     Baseline(ForeignBuild),
 }
 
-/// What keeps a run from using peers.
+/// An error that prevents a run from using peers.
 #[derive(Debug, thiserror::Error)]
 enum PeersError {
     #[error("--no-network is set, or implied by another option")]
@@ -156,46 +161,48 @@ enum PeersError {
         source: Box<ConnectError>,
     },
     #[error("the peerd at {0} did not answer within {millis} ms", millis = .1.as_millis())]
-    Silent(Endpoint, Duration),
+    DaemonTimeout(Endpoint, Duration),
     #[error(transparent)]
     Ask(#[from] AskError),
-    /// The daemon knows no usable peer. The text is empty, or has a colon and what is wrong with each.
+    /// The daemon has no usable peer. The string is either empty, or a colon followed by the
+    /// problem with each peer.
     #[error("no usable peers{0}")]
     NoneUsable(String),
     #[error("cannot look up {name} (--peer): {source}")]
     Lookup { name: String, source: HostError },
     #[error(transparent)]
-    Bound(#[from] Bound),
+    LocalOnly(#[from] LocalOnly),
     #[error("cannot {0}")]
-    Survey(#[from] SurveyError),
+    Requirements(#[from] RequirementsError),
     #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
     Script(PathBuf),
     #[error(transparent)]
-    Grant(#[from] OutsideFileError),
-    #[error("cannot open the tree: {0}")]
+    OutsideFile(#[from] OutsideFileError),
+    #[error("cannot open the checkout: {0}")]
     Tree(#[source] std::io::Error),
 }
 
-/// The parts of a run that the search for peers needs.
+/// The parts of a run that are needed to find peers.
 pub struct NetworkNeeds<'a> {
-    /// What is to be run.
+    /// What to run.
     pub request: &'a Request,
     /// The builds under test, with their tests.
     pub tree: &'a Products,
-    /// The number of tests that run at a time on this machine.
+    /// The number of tests that run concurrently on this machine.
     pub slots: usize,
     /// The path of this program.
     pub program: &'a Path,
 }
 
 impl Network {
-    /// Prepares for the executors that the settings name. Nothing is started or asked yet.
+    /// Prepares the configured executors, without starting or contacting any of them.
     ///
     /// # Errors
-    /// The settings cannot be followed.
+    /// Fails if the settings are invalid.
     pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
         let executors = Executors::new(needs.request, needs.program)?;
-        // Without slots, no program of the tree may start here, not even to see whether it can.
+        // With no local slots, none of the tree's programs may run here, not even to check that
+        // they start.
         let foreign = match needs.slots {
             0 => Vec::new(),
             _ => foreign_builds(needs.tree, needs.request),
@@ -207,7 +214,8 @@ impl Network {
         })
     }
 
-    /// Opens the port at which workers join, if the run has one. Must be called in an actix `System`.
+    /// Opens the port on which workers join, if the run has one. Must be called inside an actix
+    /// `System`.
     ///
     /// # Errors
     /// The address cannot be bound.
@@ -221,10 +229,10 @@ impl Network {
         self.executors.gateway.is_some() && cache.is_some_and(|cache| cache != CacheMode::Off)
     }
 
-    /// Looks for the peers of a run, and says why there are none if the user counts on them.
+    /// Finds the run's peers. If there are none and the user is relying on them, prints why.
     ///
     /// # Errors
-    /// Some tests could run nowhere.
+    /// Fails if some tests cannot run anywhere.
     pub async fn join(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
         if let Some(build) = self.foreign.first()
             && needs.request.policy.baseline.is_some()
@@ -244,7 +252,7 @@ impl Network {
             return Err(NoExecutors::NoSlots(why));
         }
         if let Some(build) = self.foreign.first()
-            && self.lacks_all(needs)
+            && self.can_run_no_build(needs)
             && let Some(why) = self.why_not.take()
         {
             return Err(NoExecutors::Foreign(build.clone(), why));
@@ -268,7 +276,7 @@ impl Network {
     }
 
     /// Whether this machine can run none of the builds.
-    pub(super) fn lacks_all(&self, needs: &NetworkNeeds<'_>) -> bool {
+    pub(super) fn can_run_no_build(&self, needs: &NetworkNeeds<'_>) -> bool {
         self.foreign.len() == needs.tree.trees().count()
     }
 
@@ -289,8 +297,8 @@ impl Network {
         }
     }
 
-    /// Keeps what a run writes, perhaps into the tree, from being sent. As inputs, these files would differ in each run,
-    /// and the action cache would never hit.
+    /// Excludes the run's output files, which may be inside the tree, from the inputs sent to
+    /// peers. These files differ in every run, so the action cache would never hit.
     pub fn withhold_outputs(&mut self, files: &ReportFiles, request: &Request) {
         let root = &request.subject.root;
         let cache = request.environment.cache_directory.clone();
@@ -299,32 +307,33 @@ impl Network {
         for (_, inputs) in &mut peers.platforms {
             let outputs = files.paths().chain(streams.clone()).chain(cache.clone());
             inputs.withheld.extend(outputs);
-            // The reports of an earlier run were there when the inputs were chosen.
+            // Reports from an earlier run already existed when the inputs were selected, so they
+            // may have to be removed from the selection.
             inputs
                 .chosen
                 .retain(|place| files.paths().all(|report| report != root.join(place)));
         }
     }
 
-    /// Returns what connects the scheduler with the peers, if any may be used.
+    /// Returns the scheduler's source of peers, if any may be used.
     pub fn peer_source(&self) -> Option<Box<dyn PeerSource>> {
         Some(Box::new(self.peers.clone()?))
     }
 
-    /// Returns the permits for HEAVY tests and groups, if the local daemon answers.
+    /// Returns the permits for HEAVY tests and groups, if the local daemon is reachable.
     pub fn permits(&self, max_heavy: usize) -> Option<Arc<Permits>> {
         self.daemon
             .as_ref()
             .map(|(daemon, _)| daemon.permits(max_heavy))
     }
 
-    /// Returns the reporter that tells the local daemon how far the run is, if it answers.
+    /// Returns the reporter that sends the run's progress to the local daemon, if it is reachable.
     pub fn progress(&self, root: &Path) -> Option<Box<dyn Reporter>> {
         let (daemon, _) = self.daemon.as_ref()?;
         Some(Box::new(ProgressReporter::new(daemon.clone(), root)))
     }
 
-    /// Returns a guess at the number of slots that peers will add to the run.
+    /// Estimates the number of slots that peers will add to the run.
     pub fn expected_slots(&self) -> usize {
         self.peers
             .as_ref()
@@ -333,7 +342,8 @@ impl Network {
 
     /// Releases the claimed slots.
     pub async fn close(self) {
-        // The run's own copies of the session are already dropped.
+        // Drop the last handles to the session so that it closes. The rest of the run has already
+        // dropped its handles.
         drop(self.peers);
         let Some((daemon, closed)) = self.daemon else {
             return;
@@ -371,15 +381,15 @@ impl Network {
                 Found::none(needs.request)
             }
         };
-        let is_missed =
-            reliance.is_asked_for() || !found.targets.is_empty() || !self.executors.is_empty();
+        let is_wanted =
+            reliance.is_requested() || !found.targets.is_empty() || !self.executors.is_empty();
         self.options(needs, found).map_err(|reason| NoPeers {
             reason: Box::new(reason),
-            is_expected: !is_missed,
+            is_expected: !is_wanted,
         })
     }
 
-    /// Finds the peers that have daemons and can be used.
+    /// Finds the usable peers that run a daemon.
     async fn find_daemons(
         &mut self,
         needs: &NetworkNeeds<'_>,
@@ -391,19 +401,20 @@ impl Network {
             return Err(PeersError::NoIdentity(home.path().into()));
         }
         let identity = Arc::new(home.identity()?);
-        let patience = match reliance {
+        let timeout = match reliance {
             Reliance::Named => DAEMON_TIMEOUT,
             Reliance::Required => NEEDED_DAEMON_TIMEOUT,
             _ if machines.network_min_seconds == Some(0) => NEEDED_DAEMON_TIMEOUT,
             Reliance::Optional | Reliance::OnHome => DAEMON_TIMEOUT,
         };
-        let asked = self
-            .ask_daemon(home, &identity, needs.slots, patience)
+        let response = self
+            .query_daemon(home, &identity, needs.slots, timeout)
             .await;
         let cache = home.path().join("data/inputs");
         if reliance == Reliance::Named {
-            // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
-            if let Err(reason) = asked {
+            // Explicit peers need no local daemon. Slots are still claimed, because other machines
+            // may be running tests through it.
+            if let Err(reason) = response {
                 log::info!("no slots claimed: {reason}");
             }
             return Ok(Found {
@@ -414,7 +425,7 @@ impl Network {
                 cache,
             });
         }
-        let peers = asked?;
+        let peers = response?;
         let names = PeerNames::new(&peers);
         self.unusable = obstacles(&peers, &names);
         let targets: Vec<Target> = in_dialling_order(&peers)
@@ -429,13 +440,14 @@ impl Network {
         } else {
             format!(": {}", reasons.join("; "))
         };
-        // A trusted peer that is away now may be back soon.
+        // A trusted peer that is offline now may come back soon, so let peers join later.
         let others_join = !self.is_needed(needs) && peers.iter().any(|peer| !peer.chain.is_empty());
         if targets.is_empty() && !others_join {
             return Err(PeersError::NoneUsable(reasons));
         }
-        // Nobody expects help from peers that are switched off.
-        if targets.is_empty() && (reliance.is_asked_for() || !reasons.is_empty()) {
+        // Peers that are simply switched off are not worth a message, unless the user asked for
+        // peers.
+        if targets.is_empty() && (reliance.is_requested() || !reasons.is_empty()) {
             notice!(
                 "runner: no usable peers yet{reasons}; peers join the run as soon as they are usable"
             );
@@ -449,10 +461,10 @@ impl Network {
         })
     }
 
-    /// Looks up the peers of `--peer`, and reports those that are unknown.
+    /// Resolves the `--peer` arguments, and warns about those that cannot be resolved.
     ///
     /// # Errors
-    /// None of them is known.
+    /// Fails if none of them can be resolved.
     async fn named_peers(&mut self, names: &[String]) -> Result<Vec<Target>, PeersError> {
         let mut targets = Vec::new();
         let mut unknown = Vec::new();
@@ -468,15 +480,15 @@ impl Network {
             }
             notice!("runner: warning: {error}");
             let reason = error.to_string();
-            self.unusable.push(PeerNews {
+            self.unusable.push(PeerUpdate {
                 peer: name.clone(),
-                part: PeerPart::Out { reason },
+                part: PeerRole::Out { reason },
             });
         }
         Ok(targets)
     }
 
-    /// The options for a run on these peers.
+    /// Builds the options for a run on these peers.
     fn options(
         &mut self,
         needs: &NetworkNeeds<'_>,
@@ -496,19 +508,19 @@ impl Network {
             allow_open_files(descriptors_for(needs.slots) + DESCRIPTORS_FOR_WORKERS);
             infra_wait = DEFAULT_WAIT_FOR_WORKERS;
         }
-        // A worker has three pipes instead of a socket.
+        // A worker needs three pipes instead of one socket, so count each worker twice.
         let affordable = affordable_peers(needs.slots, found.targets.len() + targets.len())
             .min(found.targets.len());
         self.unusable
-            .extend(found.targets.drain(affordable..).map(|target| PeerNews {
+            .extend(found.targets.drain(affordable..).map(|target| PeerUpdate {
                 peer: target.name,
-                part: PeerPart::Idle {
+                part: PeerRole::Idle {
                     reason: "the limit of open files allows no more peers".into(),
                 },
             }));
-        let at_once =
+        let immediately =
             !machines.peer.is_empty() || !self.executors.is_empty() || self.is_needed(needs);
-        let after = machines.network_min_seconds.or(at_once.then_some(0));
+        let after = machines.network_min_seconds.or(immediately.then_some(0));
         Ok(PeersOptions {
             identity: found.identity,
             peers: found.targets,
@@ -537,15 +549,15 @@ impl Network {
     }
 
     /// Asks the local daemon for peers, and claims slots.
-    async fn ask_daemon(
+    async fn query_daemon(
         &mut self,
         home: &Home,
         identity: &Identity,
         jobs: usize,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Vec<PeerView>, PeersError> {
         let address = home.local_port(home.ports()?);
-        let asking = async {
+        let query = async {
             let mut client = Client::connect(address.clone(), identity).await?;
             let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
             if let Err(error) = client.ask(Question::ClaimSlots { slots }).await {
@@ -554,7 +566,7 @@ impl Network {
             let peers = client.peers().await;
             Ok((client, peers))
         };
-        match tokio::time::timeout(patience, asking).await {
+        match tokio::time::timeout(timeout, query).await {
             Ok(Ok((client, peers))) => {
                 let known = peers.as_deref().unwrap_or_default();
                 self.daemon = Some(DaemonSession::start(client, known));
@@ -567,7 +579,7 @@ impl Network {
                 })
             }
             Ok(Err(error)) => Err(error.into()),
-            Err(_) => Err(PeersError::Silent(address, patience)),
+            Err(_) => Err(PeersError::DaemonTimeout(address, timeout)),
         }
     }
 }
@@ -575,17 +587,17 @@ impl Network {
 /// The peers of a run.
 struct Found {
     targets: Vec<Target>,
-    /// The keys that named peers may have.
+    /// The keys that are accepted from peers given with `--peer`.
     trusted: Vec<Fingerprint>,
-    /// Whether further peers may join later.
+    /// Whether additional peers may join later.
     others_join: bool,
     identity: Arc<Identity>,
-    /// The file that keeps the digests of inputs.
+    /// The file that caches the digests of inputs.
     cache: PathBuf,
 }
 
 impl Found {
-    /// Returns what a run has that uses only workers or a gateway.
+    /// Returns an empty set of peers, for a run that uses only workers or a gateway.
     fn none(request: &Request) -> Self {
         let cache = request.environment.cache_directory.clone();
         let cache = cache.unwrap_or_else(|| request.subject.root.join(".flotilla"));
@@ -599,13 +611,13 @@ impl Found {
     }
 }
 
-/// Peers in the order in which they are dialled: the least busy first; of equally busy ones, the fastest. A spare
-/// peer may be busy or gone, so it comes after those that are known to be idle.
+/// Sorts peers into dialling order: least busy first, then fastest. A [spare](LinkView::Spare) peer
+/// may be busy or gone, so it sorts after those that are known to be idle.
 fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     let mut peers: Vec<&PeerView> = peers.iter().collect();
     peers.sort_by_key(|peer| {
         let load = peer.load.unwrap_or_default();
-        // The peer is shared with the clients that are there, so they count most.
+        // We would have to share the peer with its waiting clients, so they weigh the most.
         let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
         (
             busy,
@@ -617,7 +629,8 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
     peers.into_iter()
 }
 
-/// The reason why a peer that is present and trusted cannot be used. Absent peers are not worth a line in each run.
+/// Returns why a trusted peer that is online cannot be used. Offline peers are not worth a message
+/// in every run.
 fn unusable(peer: &PeerView) -> Option<String> {
     if peer.present && !peer.chain.is_empty() {
         peer.obstacle.clone()
@@ -626,41 +639,41 @@ fn unusable(peer: &PeerView) -> Option<String> {
     }
 }
 
-/// Why machines cannot be used, for the run's events.
-fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
+/// Returns why each unusable machine cannot be used, for the run's events.
+fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
     let trusted = peers
         .iter()
         .filter(|peer| !peer.chain.is_empty())
         .map(|peer| (peer, names.name(peer)));
-    let strangers = peers
+    let untrusted = peers
         .iter()
         .filter(|peer| peer.chain.is_empty() && peer.present);
-    // A stranger may take the name of a trusted peer.
-    let strangers = strangers.map(|peer| {
+    // An untrusted peer can use the name of a trusted one, so add its fingerprint.
+    let untrusted = untrusted.map(|peer| {
         (
             peer,
             format!("{} ({})", names.name(peer), peer.fingerprint.short()),
         )
     });
-    let news = |(peer, name): (&PeerView, String)| {
+    let status = |(peer, name): (&PeerView, String)| {
         let part = match (unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
-            (Some(reason), ..) => PeerPart::Out { reason },
-            (None, obstacle, Some(remedy)) => PeerPart::Idle {
+            (Some(reason), ..) => PeerRole::Out { reason },
+            (None, obstacle, Some(remedy)) => PeerRole::Idle {
                 reason: format!("{obstacle}: {remedy}"),
             },
-            (None, obstacle, None) => PeerPart::Idle {
+            (None, obstacle, None) => PeerRole::Idle {
                 reason: obstacle.clone(),
             },
         };
-        Some(PeerNews { peer: name, part })
+        Some(PeerUpdate { peer: name, part })
     };
     trusted
-        .chain(strangers.take(MAX_STRANGERS))
-        .filter_map(news)
+        .chain(untrusted.take(MAX_UNTRUSTED))
+        .filter_map(status)
         .collect()
 }
 
-/// A peer that was named on the command line.
+/// Resolves a peer given on the command line.
 async fn named_peer(name: &str) -> Result<Target, PeersError> {
     let address = host::look_up(name, WORK_PORT).await;
     let address = address.map_err(|source| PeersError::Lookup {
@@ -676,14 +689,15 @@ async fn named_peer(name: &str) -> Result<Target, PeersError> {
 
 /// The keys that this machine trusts, read from disk.
 fn trusted(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
-    let (ledger, warnings) = Ledger::open(home, Policy::default(), unix_seconds())?;
+    let (trust, warnings) = PersistentTrust::open(home, Policy::default(), unix_seconds())?;
     for warning in warnings {
         log::warn!("{warning}");
     }
-    Ok(ledger.core().trusted().copied().collect())
+    Ok(trust.core().trusted().copied().collect())
 }
 
-/// Returns what peers get: for each architecture among the builds, those builds that run on it.
+/// Returns the inputs to send to peers: for each architecture among the builds, the builds that run
+/// on it.
 fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, PeersError> {
     let builds = needs.tree.inputs_of_builds()?;
     // A build without an architecture has only the built-in shell, which runs everywhere.
@@ -717,7 +731,8 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
     Ok(platforms)
 }
 
-/// What the engines need from a peer of this architecture, and the libraries that are sent with them.
+/// Returns what the engines require of a peer with this architecture, and the libraries to send
+/// with them.
 fn engine(
     needs: &NetworkNeeds<'_>,
     inputs: &Inputs,
@@ -727,14 +742,14 @@ fn engine(
         return Ok((Engine::Builtin, Vec::new()));
     }
     let environment = &environment::library_path(needs.request);
-    let survey = survey(&inputs.programs, environment)?;
-    if let Some(script) = &survey.not_elf
+    let required = requirements(&inputs.programs, environment)?;
+    if let Some(script) = &required.not_elf
         && !environment.is_empty()
     {
         return Err(PeersError::Script(script.clone()));
     }
     let place = Path::new(RESERVED).join("lib");
-    let libraries: Vec<_> = survey
+    let libraries: Vec<_> = required
         .libraries
         .into_iter()
         .map(|(name, source)| Placed {
@@ -758,8 +773,8 @@ fn engine(
     }
     let native = Native {
         arch: arch.into(),
-        versions: survey.versions,
-        level: survey.level,
+        versions: required.versions,
+        level: required.level,
         probes: inputs.probes.clone(),
         fingerprints: match needs.tree.command_runner() {
             Some(runner) => fingerprints(needs.request, inputs, runner),
@@ -776,7 +791,7 @@ fn engine(
     Ok((Engine::Native(native), libraries))
 }
 
-/// What peers are sent. Prints what of it is outside the tree.
+/// Selects the files to send to peers, and prints those that are outside the tree.
 fn selection(
     request: &Request,
     mut inputs: Inputs,
@@ -784,7 +799,8 @@ fn selection(
 ) -> Result<Selection, PeersError> {
     let root = &request.subject.root;
     let machines = &request.machines;
-    // What is outside has no place in the tree: naming it only allows the tree to use it.
+    // An input outside the tree is not sent directly. Listing it only allows the tree to refer to
+    // it.
     let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
     inputs
         .chosen
@@ -815,7 +831,8 @@ fn selection(
     })
 }
 
-/// Returns how many of `peers` can be used without taking the file descriptors of `slots`; warns if not all.
+/// Returns how many of `peers` can be used while leaving enough file descriptors for `slots`. Warns
+/// if that is not all of them.
 fn affordable_peers(slots: usize, peers: usize) -> usize {
     let (affordable, limit) = peers_within_limit(slots, peers, allow_open_files);
     if affordable < peers {
@@ -827,12 +844,12 @@ fn affordable_peers(slots: usize, peers: usize) -> usize {
     affordable
 }
 
-/// Returns how many of `peers` fit into the limit of open files, and that limit. `allow` raises the
-/// limit towards the number that it is given, and returns it.
+/// Returns how many of `peers` fit within the open file limit, and that limit. `allow` tries to
+/// raise the limit to its argument and returns the resulting limit.
 fn peers_within_limit(slots: usize, peers: usize, allow: impl Fn(u64) -> u64) -> (usize, u64) {
-    // A peer needs its link, and the file that it is being sent.
+    // Each peer needs one descriptor for its connection and one for the file being sent.
     const PER_PEER: u64 = 2;
-    // This many peers fit into the descriptors of the rest of the process.
+    // The descriptors reserved for the rest of the process already cover this many peers.
     const FREE_PEERS: u64 = 8;
     let taken = descriptors_for(slots) - FREE_PEERS * PER_PEER;
     let limit = allow(taken.saturating_add(PER_PEER * peers as u64));

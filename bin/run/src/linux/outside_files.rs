@@ -1,12 +1,15 @@
-//! Which files from outside the tree are sent to other machines. docs/design/security.md has the same rule for users.
+//! Decides which files outside the tree may be sent to other machines. docs/design/security.md
+//! describes the same rule for users.
 //!
-//! A run reads through the tree's symlinks, but a link to `~/.ssh` must not get its target sent. So a file outside the
-//! tree is sent only if it is:
+//! A run follows the tree's symlinks, but a link to `~/.ssh` must not cause its target to be sent.
+//! A file outside the tree is therefore sent only if it is:
 //!
-//! - below a path that the settings name, below the build, or below the data of V8's suites;
-//! - a program of the installed system or in PATH, or a library or snapshot that a program loads.
+//! - under a path listed in the settings, under the build directory, or under the data directories
+//!   of V8's suites;
+//! - a program that is installed on the system or is in PATH, or a library or snapshot that a
+//!   program loads.
 //!
-//! Nothing in the home of `peerd` is ever sent.
+//! Nothing in `peerd`'s home directory is ever sent.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,26 +22,27 @@ use flotilla_sandbox::confine::is_installed;
 use flotilla_suites::Inputs;
 
 use crate::request::Request;
-use crate::tree::left_out;
+use crate::tree::omitted;
 
 /// Why a file may not be sent.
 #[derive(Debug, thiserror::Error)]
 pub enum OutsideFileError {
-    /// The file is outside, and only the tree has named it.
-    #[error("the tree names {}, but {source}", shown(path))]
+    /// The tree refers to a file outside it, and no setting allows that file.
+    #[error("the checkout refers to {}, but {source}", shown(path))]
     NotAllowed {
-        /// The path that the tree has named.
+        /// The path that the tree refers to.
         path: PathBuf,
-        /// Where it leads.
+        /// What the path resolves to.
         source: OutsideError,
     },
-    /// The file is in the home of `peerd`, which has this machine's key.
-    #[error("tests would get {}, which belongs to the home of peerd", shown(.0))]
+    /// The file is in `peerd`'s home directory, which contains this machine's key.
+    #[error("tests would have access to {}, which is in peerd's home directory", shown(.0))]
     Home(PathBuf),
 }
 
-/// Returns the directory with this machine's key, without links: the home of `peerd`, which `named` may name, or a part of
-/// it if the tree at `root` lies in the home.
+/// Returns the canonical path of the directory to protect because it contains this machine's key.
+/// This is `peerd`'s home (`named`, if given), or only the key's directory if the tree at `root` is
+/// inside the home.
 pub fn home_with_key(named: Option<PathBuf>, root: &Path) -> Option<PathBuf> {
     // A home that does not exist has no key to protect.
     let home = Home::find(named)?;
@@ -50,12 +54,12 @@ pub fn home_with_key(named: Option<PathBuf>, root: &Path) -> Option<PathBuf> {
     }
 }
 
-/// Returns the files outside the tree that the programs of `inputs` consist of, with their `libraries`, and the
-/// directories outside to which links above the chosen files lead. None of the paths has links. Prints those that are not
-/// part of the installed system.
+/// Returns the canonical paths outside the tree that tests need: the files that make up the
+/// programs in `inputs`, their `libraries`, and the directories that selected files are symlinked
+/// into. Prints those that are not part of the installed system.
 ///
 /// # Errors
-/// The first file that may not be sent.
+/// Fails on the first file that may not be sent.
 pub fn outside_files(
     request: &Request,
     inputs: &Inputs,
@@ -68,30 +72,31 @@ pub fn outside_files(
     let notable: Vec<String> = notable.map(|path| shown(path)).collect();
     if !notable.is_empty() {
         notice!(
-            "runner: from outside the tree, tests get {}",
+            "runner: tests use files outside the checkout: {}",
             notable.join(", ")
         );
     }
     Ok(files)
 }
 
-/// The rule for the inputs of one run.
+/// The allow rule, applied to the inputs of one run.
 struct Rule<'a> {
     root: &'a Path,
     inputs: &'a Inputs,
-    /// The home of `peerd`, without links.
+    /// The canonical path of `peerd`'s home.
     home: Option<PathBuf>,
-    /// The files and directories below which the tree may name anything, without links.
+    /// The canonical paths under which the tree may refer to anything.
     allowed: Vec<PathBuf>,
 }
 
 impl<'a> Rule<'a> {
     fn new(request: &'a Request, inputs: &'a Inputs) -> Self {
         let root = &request.subject.root;
-        let data = left_out::data_places().map(|place| root.join("test").join(place));
+        let data = omitted::data_dirs().map(|place| root.join("test").join(place));
         let builds_and_data = inputs.builds.iter().cloned().chain(data);
         let mut allowed: Vec<PathBuf> = builds_and_data.flat_map(|dir| dir.real_path()).collect();
-        // A link to the user's home, or to a directory above the tree, leads to neither a build nor data.
+        // A link to the user's home, or to an ancestor of the tree, is neither a build nor a data
+        // directory.
         let user_home = std::env::home_dir();
         allowed.retain(|dir| {
             !root.starts_with(dir) && !user_home.as_ref().is_some_and(|home| home.starts_with(dir))
@@ -110,12 +115,14 @@ impl<'a> Rule<'a> {
         }
     }
 
-    /// Returns the allowed directories outside the tree in which chosen files lie, because a link above them leads there.
+    /// Returns the allowed directories outside the tree that contain selected files, reached
+    /// through a symlinked parent directory.
     fn linked_directories(&self) -> Result<BTreeSet<PathBuf>, OutsideFileError> {
         let mut dirs = BTreeSet::new();
         for place in &self.inputs.chosen {
             let path = self.root.join(place);
-            // A link at the end of the path is sent as a link, so only the directory is resolved.
+            // A symlink in the last component is sent as a symlink, so only the directory is
+            // resolved.
             let Some((dir, name)) = real_parent(&path).zip(place.file_name()) else {
                 continue;
             };
@@ -131,7 +138,8 @@ impl<'a> Rule<'a> {
         Ok(dirs)
     }
 
-    /// Returns the files outside the tree that engines consist of: programs, libraries, and data beside the programs.
+    /// Returns the engine files outside the tree: programs, libraries, and data files next to the
+    /// programs.
     fn engine_files(&self, libraries: &[PathBuf]) -> Result<BTreeSet<PathBuf>, OutsideFileError> {
         let engines = self
             .inputs
@@ -142,7 +150,7 @@ impl<'a> Rule<'a> {
 
         let mut files = BTreeSet::new();
         for path in engines.chain(others).chain(libraries.to_vec()) {
-            // A file that is missing gives nothing away.
+            // A missing file cannot leak anything.
             let Ok(real) = path.real_path() else {
                 continue;
             };
@@ -157,7 +165,8 @@ impl<'a> Rule<'a> {
         Ok(files)
     }
 
-    /// Whether a program, or data that a program loads, may be sent. `real` is where `path` leads.
+    /// Whether a program, or a data file that it loads, may be sent. `real` is the canonical form
+    /// of `path`.
     fn allows(&self, path: &Path, real: &Path) -> bool {
         if self.allowed_above(real).is_some() {
             return true;
@@ -167,7 +176,8 @@ impl<'a> Rule<'a> {
             let is_known = is_system_path(real) || is_in_path(path, real) || self.is_in_build(path);
             return is_known && has_execute_bit(real);
         }
-        // Data lies beside its program. In the tree's own directories that proves nothing, since it may be any link.
+        // A data file is allowed if it is next to its program. That is not enough if its directory
+        // is inside the tree, because the tree can contain a link to anywhere.
         let is_beside_link = real_parent(path).is_some_and(|dir| !dir.starts_with(self.root));
         let mut targets = programs.iter().flat_map(|program| program.real_path());
         is_beside_link || self.is_in_build(path) || targets.any(|it| it.parent() == real.parent())
@@ -177,13 +187,14 @@ impl<'a> Rule<'a> {
         self.allowed.iter().find(|dir| real.starts_with(dir))
     }
 
-    /// Whether a file is in a build. It may be a link, as all of Bazel's outputs are.
+    /// Whether a file is directly in a build directory. It may be a symlink, as all of Bazel's
+    /// outputs are.
     fn is_in_build(&self, path: &Path) -> bool {
         let mut builds = self.inputs.builds.iter();
         builds.any(|dir| path.parent() == Some(dir))
     }
 
-    /// Whether a path without links is in the tree.
+    /// Whether a canonical path is inside the tree. Fails if it is inside `peerd`'s home.
     fn is_inside(&self, real: &Path) -> Result<bool, OutsideFileError> {
         if let Some(home) = &self.home
             && real.starts_with(home)
@@ -195,15 +206,16 @@ impl<'a> Rule<'a> {
     }
 }
 
-/// Whether a path without links belongs to the installed system. The user's home does not, even if it is below `/opt`.
+/// Whether a canonical path belongs to the installed system. The user's home does not, even if it
+/// is under `/opt`.
 pub fn is_system_path(real: &Path) -> bool {
     let home = std::env::home_dir().and_then(|home| home.real_path().ok());
-    // The home of a service may be `/`, which says nothing about whose files these are.
+    // A service account's home may be `/`, which does not make every file private.
     let inner_home = home.filter(|home| home.parent().is_some_and(is_installed));
     is_installed(real) && !inner_home.is_some_and(|home| real.starts_with(home))
 }
 
-/// Returns the directory of a path without links, if it exists.
+/// Returns the canonical path of the parent directory, if it exists.
 fn real_parent(path: &Path) -> Option<PathBuf> {
     path.parent()?.real_path().ok()
 }
@@ -215,7 +227,7 @@ fn not_allowed(path: PathBuf, target: PathBuf) -> OutsideFileError {
     }
 }
 
-/// Whether PATH has a program of this name that is the same file.
+/// Whether looking up the program's name in PATH finds the same file.
 fn is_in_path(program: &Path, real: &Path) -> bool {
     let names = [program.file_name(), real.file_name()]
         .into_iter()

@@ -1,6 +1,7 @@
 //! The inner layer of `--sandbox`: every program that `runner` starts runs in a job process.
 //!
-//! A job process sees what `runner` sees, except for the cache and the reports outside the checkout.
+//! A job process sees what `runner` sees, except for the cache and the reports outside the
+//! checkout.
 
 use flotilla_execution::sandbox::Sandbox;
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError};
@@ -12,10 +13,12 @@ use flotilla_sandbox::job_process::list_confined;
 use crate::helper_commands::job_process_command;
 use crate::request::{Environment, SandboxView};
 
-/// What is read-only in the checkout. What is written there would run outside the sandbox sooner or later.
+/// The read-only paths in the checkout. Anything written there would eventually run outside the
+/// sandbox.
 pub const READ_ONLY: [&str; 2] = [".git", "runner.toml"];
 
-/// Returns the confinement that shows the checkout and the inputs of a view. Both layers start from it.
+/// Returns the confinement that exposes a view's checkout and inputs. Both sandbox layers build on
+/// it.
 pub fn checkout_confinement(view: &SandboxView) -> Confinement {
     let mut read = view.inputs.clone();
     read.extend(READ_ONLY.map(|name| view.checkout().join(name).into()));
@@ -31,7 +34,8 @@ fn job_confinement(view: &SandboxView) -> Confinement {
     let mut hide = view.reports.clone();
     hide.push(view.cache.clone());
     Confinement {
-        // These are not mounted anyway, but may lie in a directory of the installed system, such as /opt.
+        // These paths are not mounted explicitly, but they must be hidden in case they are inside a
+        // mounted system directory such as /opt.
         hide,
         ..checkout_confinement(view)
     }
@@ -46,14 +50,14 @@ pub fn sandbox(environment: &Environment) -> Option<Box<dyn Sandbox>> {
     }))
 }
 
-/// Returns what runs commands that are not tests, such as listers and git, each in a job process of its own. `None`
-/// outside the sandbox.
+/// Returns a runner for commands other than tests, such as listers and git, which runs each in a
+/// separate job process. Returns `None` outside the sandbox.
 pub fn sandboxed_commands(
     environment: &Environment,
     launcher: &Launcher,
 ) -> Option<Box<dyn ListRunner>> {
     let mut confinement = job_confinement(environment.sandbox.as_ref()?);
-    // The probe of an engine writes its scripts there.
+    // Probing an engine writes scripts to this directory.
     confinement.write.push(TEMP_DIR.into());
     Some(Box::new(SandboxedCommands {
         confinement,

@@ -1,4 +1,4 @@
-//! Chooses how the console looks.
+//! Selects the console's progress style and what it shows.
 
 use std::io::{self, IsTerminal};
 
@@ -6,7 +6,7 @@ use flotilla_history::KnownResults;
 use flotilla_messages::hash::history_key;
 use flotilla_messages::{Outcome, Reporter, TestReport};
 use flotilla_os::terminal::TypedKeys;
-use flotilla_report::terminal::{can_redraw, has_keys};
+use flotilla_report::terminal::{can_read_keys, can_redraw};
 use flotilla_report::{
     Bar, BlockCount, Blocks, Compact, Console, Context, Dots, Plain, ProgressStyle, Reported,
     ShowOutput, ShownOutput, Stream, Tap, Verbose, format,
@@ -18,7 +18,7 @@ use crate::request::ConsoleOutput;
 /// The number of failures that V8's styles show on a terminal, unless --show-output is given.
 const MAX_IN_FULL: usize = 30;
 
-/// Returns standard output as the style of progress wants it.
+/// Returns a console for stdout, with the colour mode that the progress style requires.
 pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
     match console.progress {
         Some(ProgressStyle::Mono | ProgressStyle::Tap) => Console::monochrome(),
@@ -27,16 +27,17 @@ pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
     }
 }
 
-/// Whether the first and the last lines say no more than our own styles need. `--verbose` asks for more.
+/// Whether to print the short header and footer of the native styles. `--verbose` selects the long
+/// form.
 pub(crate) fn is_brief(console: &ConsoleOutput) -> bool {
-    let is_own_style = matches!(
+    let is_native_style = matches!(
         console.progress,
         None | Some(ProgressStyle::Bar | ProgressStyle::Plain | ProgressStyle::None)
     );
-    is_own_style && !console.verbose
+    is_native_style && !console.verbose
 }
 
-/// Creates the reporter that shows the progress. `known` tells which failures are new.
+/// Creates the progress reporter. `known` is used to determine which failures are new.
 pub(super) fn style(
     console: &ConsoleOutput,
     context: Context,
@@ -69,20 +70,21 @@ pub(super) fn style(
     }
 }
 
-/// Says whether a failure is new, if its test has run before.
+/// Returns a note on whether a failure is new, if the test has run before.
 fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
     let last = known.last(history_key(&report.id))?;
     let outcome = last.outcome?;
-    // The rule that expects a failure says more about a pass.
+    // For an unexpected pass, the rule that expects a failure is more informative.
     if report.outcome == Outcome::Pass {
         return None;
     }
     Some(match (outcome, last.last_change) {
         _ if outcome == report.outcome && !last.has_failed => return None,
-        // The history does not know which subtests have failed.
+        // The history does not record which subtests failed, so it cannot show whether this failure
+        // is new.
         _ if outcome == report.outcome && report.subtests().is_some() => return None,
-        // The history has only outcomes, so it cannot tell whether this is the same failure.
-        (_, 0) if outcome == report.outcome => "No pass is on record.".into(),
+        // The history stores only outcomes, so this may or may not be the same failure.
+        (_, 0) if outcome == report.outcome => "It has never passed.".into(),
         (_, since) if outcome == report.outcome => {
             format!("It has not passed since {}.", format::date(since))
         }
@@ -91,8 +93,9 @@ fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
     })
 }
 
-/// Whether a bar shows the progress: on a terminal where it can be drawn, unless another style was chosen. With
-/// --explain, --verbose and --no-capture, there are lines for each test, which would interrupt a bar.
+/// Whether to show a progress bar: the terminal must support it, and no other style may be
+/// selected. --explain, --verbose and --no-capture print lines for each test, which would interrupt
+/// the bar.
 fn shows_bar(console: &ConsoleOutput) -> bool {
     let is_wanted = match console.progress {
         Some(style) => style == ProgressStyle::Bar,
@@ -101,11 +104,11 @@ fn shows_bar(console: &ConsoleOutput) -> bool {
     is_wanted && !console.no_capture && can_redraw()
 }
 
-/// Returns what happens with keys that are typed during the run.
+/// Returns how keyboard input is handled during the run.
 pub fn keys(console: &ConsoleOutput) -> TypedKeys {
     if console.no_input_handler {
         TypedKeys::Left
-    } else if has_keys() {
+    } else if can_read_keys() {
         TypedKeys::Read
     } else if shows_bar(console) {
         TypedKeys::Hidden
@@ -114,13 +117,16 @@ pub fn keys(console: &ConsoleOutput) -> TypedKeys {
     }
 }
 
-/// Returns whose output is shown, and how many failures. A run that `writes_list` of known failures shows that instead.
+/// Returns which tests have their output shown, and how many failures are shown. With
+/// `writes_list`, the run writes a list of known failures, and shows that list instead of the
+/// individual failures.
 pub fn shown(
     console: &ConsoleOutput,
     repeats: Repeats,
     writes_list: bool,
 ) -> (ShownOutput, Reported) {
-    // Programs read the styles of V8 and Node, and expect each failure there.
+    // Limit failures only on a terminal: programs that parse the V8 and Node styles expect to see
+    // all of them.
     let is_limited = console.show_output.is_none() && io::stdout().is_terminal();
     let limit = if is_limited { MAX_IN_FULL } else { usize::MAX };
     let whose = console.show_output.unwrap_or(ShowOutput::Failed);

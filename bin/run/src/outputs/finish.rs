@@ -1,11 +1,13 @@
-//! The one end of every run: writes all reports with the same conclusion.
+//! The shutdown sequence shared by every run, which writes all reports with the same conclusion.
 //!
-//! A report that cannot be written makes the run incomplete, and every other report must say that. So the reports end in
-//! the order of how well they can be taken back:
+//! A report that cannot be written makes the run incomplete, and every other report must reflect
+//! that. Reports are therefore finished in order, starting with those that are easiest to correct:
 //!
-//! 1. Files are written whole, and again whenever a report is lost.
-//! 2. Devices, pipes and logs get their one version. A loss there is still seen by the files and by all that follow.
-//! 3. The console and the record come last. The exit code is the conclusion of the record's last line.
+//! 1. Files are written in full, and rewritten whenever another report fails.
+//! 2. Devices, pipes and logs can be written only once. A failure there is still reflected in the
+//!    files and in all later outputs.
+//! 3. The console and the run record are last. The exit code is the conclusion in the record's last
+//!    line.
 
 use std::path::PathBuf;
 
@@ -16,31 +18,32 @@ use flotilla_report::ReportFiles;
 use super::recording::Recording;
 use super::relay::{Relay, Stage};
 
-/// What came of the outputs of a run.
+/// The result of finishing a run's outputs.
 pub struct Finished {
-    /// The end of the run, with the reports that were lost among its omissions.
+    /// How the run ended. Its omissions include the reports that could not be written.
     pub end: RunEnd,
     /// The files that the run has written.
     pub written: Vec<PathBuf>,
-    /// The number of its record.
+    /// The number of the run's record.
     pub number: Option<u64>,
-    /// Why it has no whole record. That never fails a run.
+    /// Why the run has no complete record. This never fails the run.
     pub why_unrecorded: Option<String>,
 }
 
-/// The outputs of a run whose tests have ended.
+/// The outputs of a run whose tests have finished.
 pub(super) struct Closing {
     pub relay: Relay,
     pub files: ReportFiles,
     pub recording: Recording,
-    /// The last event, whose end is replaced by `end`.
+    /// The final event. Its `RunEnd` is replaced by `end`.
     pub last: Event,
     pub end: RunEnd,
     /// Whether the run passes once all its unexpected results are recorded.
     pub may_accept: bool,
 }
 
-/// Ends all outputs with `closing.end`. The live reporters have already seen `closing.last`.
+/// Finishes all outputs with `closing.end`. The live reporters have already received
+/// `closing.last`.
 pub(super) async fn finish(mut closing: Closing) -> Finished {
     if closing.end.is_invalid() {
         closing.files.delivery.withhold();
@@ -111,14 +114,16 @@ impl Closing {
         self.recording.write_page(&self.last_event());
     }
 
-    /// Writes the documents again until none is lost any more. That ends, since each is lost at most once.
+    /// Rewrites the documents until no new report fails. This terminates because each report fails
+    /// at most once.
     fn settle(&mut self) {
         while self.note_losses() {
             self.write_documents();
         }
     }
 
-    /// Adds the reports that were lost to the conclusion. Returns whether any of them is new.
+    /// Adds the reports that could not be written to the conclusion. Returns whether there were any
+    /// new ones.
     fn note_losses(&mut self) -> bool {
         let mut losses = self.files.delivery.lost();
         for panic in self.relay.take_panics() {
@@ -136,7 +141,7 @@ impl Closing {
     }
 }
 
-/// Waits for a request to end the program. One that came before the call does not count.
+/// Waits for an interrupt. Interrupts received before the call are ignored.
 pub async fn interrupted() {
     match Interrupts::catch() {
         Ok(mut interrupts) => {

@@ -1,7 +1,7 @@
-//! The reporters of a run, and the one end that brings them all to the same conclusion.
+//! A run's reporters, and the shutdown sequence that gives them all the same conclusion.
 //!
-//! [`Reporters`] creates what [`Outputs`](crate::request::Outputs) asks for: for a run, for a run that cannot begin, and
-//! for a replay. [`Reporters::finish`] ends them.
+//! [`Reporters`] creates the reporters requested by [`Outputs`](crate::request::Outputs), whether
+//! for a normal run, a run that cannot start, or a replay. [`Reporters::finish`] finishes them.
 
 mod console;
 mod finish;

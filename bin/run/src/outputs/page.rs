@@ -1,7 +1,8 @@
 //! `--html` and `--open`: the HTML report of a run.
 //!
-//! The page is made from the run's record, as `runner runs report` makes it. So it can compare the run with earlier ones,
-//! and there is only one way to make a page.
+//! The page is rendered from the run's record, exactly as `runner runs report` does it. This lets
+//! it compare the run with earlier ones, and means that there is only one code path for rendering a
+//! page.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -16,14 +17,15 @@ use crate::request::{Environment, Request};
 /// The page of a run that is in progress.
 pub(super) struct Page {
     file: ReportFile,
-    /// The process whose browser shows the page, if one is to.
+    /// The environment in which to open a browser, if `--open` was given.
     opened_in: Option<Environment>,
-    /// Holds the record of a run that would otherwise have none.
-    pub(super) spare_dir: Option<TempDir>,
+    /// A temporary directory for the record of a run that would otherwise not be recorded.
+    pub(super) temp_store_dir: Option<TempDir>,
 }
 
 impl Page {
-    /// Takes the file as one of the run's reports. A run that is not `is_recorded` gets a temporary directory for that.
+    /// Registers `path` as one of the run's reports. Unless `is_recorded`, creates a temporary
+    /// directory for the record.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -35,7 +37,7 @@ impl Page {
     ) -> Result<Self, ReportError> {
         check_output_name(path)?;
         let failed = |source| ReportError::new(path, source);
-        // The default file of `--open` may be the first one in the cache.
+        // The cache directory, which holds the default file for `--open`, may not exist yet.
         if let Some(cache) = &request.environment.cache_directory
             && path.parent() == Some(cache)
         {
@@ -47,7 +49,7 @@ impl Page {
                 .outputs
                 .opens_html
                 .then(|| request.environment.clone()),
-            spare_dir: if is_recorded {
+            temp_store_dir: if is_recorded {
                 None
             } else {
                 Some(tempfile::tempdir().map_err(failed)?)
@@ -55,7 +57,7 @@ impl Page {
         })
     }
 
-    /// Writes the page of the run with this record, which lacks only `last_line`.
+    /// Renders the page from record `number`, which is complete except for `last_line`.
     pub(super) fn write(&self, store: &RecordStore, number: u64, last_line: Vec<u8>) {
         let reader = store.open(&RunRef::Number(number));
         match reader.and_then(|reader| page_of(reader.ending_with(last_line), None, Some(store))) {
@@ -64,12 +66,12 @@ impl Page {
         }
     }
 
-    /// Counts the page as lost, because the run has no whole record.
+    /// Marks the page as lost, because the run has no complete record.
     pub(super) fn give_up(&self) {
         self.file.give_up(&"the run could not be recorded");
     }
 
-    /// Shows the page in a browser, if that was asked for and there is one.
+    /// Opens the page in a browser, if that was requested and the page was written.
     pub(super) fn show(&self) {
         if let Some(environment) = &self.opened_in
             && !self.file.is_lost()
@@ -79,11 +81,11 @@ impl Page {
     }
 }
 
-/// Refuses the name of a file about a run that was probably meant as something else: if FILE is forgotten, RUN takes its
-/// place.
+/// Rejects an output file name that was probably meant as something else: if the user forgets FILE,
+/// the RUN argument is parsed in its place.
 ///
 /// # Errors
-/// [`ReportError::WrongName`]
+/// [`ReportError::SuspiciousName`]
 pub fn check_output_name(path: &Path) -> Result<(), ReportError> {
     let reason = if path.as_os_str() == "-" {
         "use /dev/stdout for standard output"
@@ -92,14 +94,14 @@ pub fn check_output_name(path: &Path) -> Result<(), ReportError> {
     } else if path.is_file()
         && matches!(RunReader::open(path), Ok(_) | Err(RecordError::Running(_)))
     {
-        "it is a run's event log or export; name another file, or remove it first"
+        "it is a run's event log or export; choose another file, or remove it first"
     } else {
         return Ok(());
     };
-    Err(ReportError::WrongName(path.to_owned(), reason))
+    Err(ReportError::SuspiciousName(path.to_owned(), reason))
 }
 
-/// Shows a file in the user's browser. A machine without one is no reason for a run to fail.
+/// Opens a file in the user's browser. Best-effort: a missing browser does not fail the run.
 pub fn open_in_browser(path: &Path, environment: &Environment) {
     let opened = match environment.text("BROWSER") {
         Some(browser) => starting_detached(|| open::with_detached(path, browser)),
@@ -108,7 +110,7 @@ pub fn open_in_browser(path: &Path, environment: &Environment) {
     if let Err(error) = opened {
         log::debug!("cannot open a browser: {error}");
         notice!(
-            "runner: warning: cannot open a browser for {}; name one in the variable BROWSER",
+            "runner: warning: cannot open a browser for {}\nhelp: set the BROWSER environment variable",
             path.display()
         );
     }

@@ -1,4 +1,5 @@
-//! The event log of a run: its record, the file of `--events`, and the page that is made from the record.
+//! A run's event log and its destinations: the run record, the `--events` file, and the HTML page
+//! rendered from the record.
 
 use std::cell::RefCell;
 use std::env::consts::{ARCH, OS};
@@ -16,19 +17,19 @@ use flotilla_suites::has_suite;
 
 use super::page::Page;
 use crate::request::{Outputs, Request};
-use crate::tree::left_out::test_root;
+use crate::tree::omitted::test_root;
 use crate::tree::repository::checked_out;
 
-/// The file of `--events`, once it is open. It stays so for all runs of a command, or the reader of a pipe would leave
-/// after the first.
+/// The `--events` file, once it has been opened. It stays open across all runs of a command;
+/// otherwise the reader of a pipe would see EOF after the first run.
 #[derive(Debug, Default)]
 pub struct EventsFile(RefCell<Option<File>>);
 
 impl EventsFile {
-    /// With `--events -`, takes standard output: whatever else is printed goes to standard error from now on.
+    /// With `--events -`, takes over stdout and redirects all other output to stderr.
     ///
     /// # Errors
-    /// No descriptor is left.
+    /// Fails if the process is out of file descriptors.
     pub fn new(outputs: &Outputs) -> io::Result<Self> {
         if outputs.live.events.as_deref() != Some(Path::new("-")) {
             return Ok(Self::default());
@@ -45,15 +46,16 @@ impl EventsFile {
         let opened = &mut *self.0.borrow_mut();
         if opened.is_none() {
             check_events(path, &test_root(&request.subject))
-                .map_err(|reason| ReportError::WrongName(path.to_owned(), reason))?;
+                .map_err(|reason| ReportError::SuspiciousName(path.to_owned(), reason))?;
         }
-        Ok(Box::new(files.lasting_log(path, opened)?))
+        Ok(Box::new(files.persistent_log(path, opened)?))
     }
 }
 
-/// Checks the value of `--events`, given the directory of the suites: if FILE is forgotten, one of TESTS takes its place.
+/// Validates the `--events` path, given the directory that contains the suites. If the user forgets
+/// FILE, a TESTS argument is parsed in its place.
 fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
-    // `/dev/stderr` may lead to a file that is being appended to.
+    // `/dev/stderr` may resolve to a file that is being appended to.
     let is_stream = path.starts_with("-") || names_stream(path);
     let has_content = !is_stream
         && path
@@ -62,7 +64,7 @@ fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     if has_content
         && !File::open(path).is_ok_and(|file| RunReader::new(path, Box::new(file)).is_ok())
     {
-        return Err("--events only overwrites event logs; name another file, or remove it first");
+        return Err("--events only overwrites event logs; choose another file, or remove it first");
     }
     let bare_name = path
         .to_str()
@@ -73,30 +75,30 @@ fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// The log of a run. The default goes nowhere.
+/// A run's event log. The default value discards all events.
 #[derive(Default)]
 pub struct Recording {
-    /// The path of `--events`, and its file until the log starts.
+    /// The `--events` path, and its open file until the log writer takes it.
     events: Option<(PathBuf, Option<Box<dyn Write + Send>>)>,
     page: Option<Page>,
-    /// Where the record is to go.
+    /// Where to store the record.
     store: Option<RecordStore>,
     /// The number of the record, once the log has started.
     number: Option<u64>,
-    /// The number of the record that this one takes the place of.
+    /// The number of the record that this one replaces.
     replaced: Option<u64>,
-    /// The log while the run goes on.
+    /// The log while the run is in progress.
     writer: Option<LogWriter>,
-    /// The log after that.
+    /// The log after the tests have finished.
     tail: Option<LogTail>,
-    /// The size up to which the record fits beside the others.
-    room: u64,
+    /// The maximum size of this record before more old records must be pruned.
+    max_size: u64,
     why_unrecorded: Option<String>,
 }
 
 impl Recording {
-    /// Takes the files of `--html` and `--events`. The record is to go to `store`. Those that cannot be written are left
-    /// out, and `errors` gets the reasons.
+    /// Registers the `--html` and `--events` files, and prepares to write the record to `store`. A
+    /// file that cannot be written is skipped, and the reason is added to `errors`.
     pub fn new(
         request: &Request,
         store: Option<RecordStore>,
@@ -115,7 +117,7 @@ impl Recording {
                 Err(error) => errors.push(error),
             }
         }
-        if let Some(dir) = recording.spare_dir() {
+        if let Some(dir) = recording.temp_store_dir() {
             recording.store = Some(RecordStore::beside(&dir.join("history")));
         }
         if let Some(path) = &paths.events {
@@ -127,12 +129,12 @@ impl Recording {
         recording
     }
 
-    fn spare_dir(&self) -> Option<&Path> {
-        Some(self.page.as_ref()?.spare_dir.as_ref()?.path())
+    fn temp_store_dir(&self) -> Option<&Path> {
+        Some(self.page.as_ref()?.temp_store_dir.as_ref()?.path())
     }
 
-    /// Starts the log, and returns the reporter that feeds it; `None` if it would go nowhere. The record takes the place
-    /// of that with the number `replaced`.
+    /// Starts the log and returns the reporter that feeds it, or `None` if it has no destination.
+    /// The new record replaces record number `replaced`.
     pub(super) fn start(
         &mut self,
         encoder: impl FnOnce() -> Encoder,
@@ -166,7 +168,8 @@ impl Recording {
         }
     }
 
-    /// Waits until the record has all but its last line, or until `interrupted` ends.
+    /// Waits until the record is complete except for its last line, or until `interrupted`
+    /// resolves.
     pub(super) async fn wait_for_log(
         &mut self,
         files: &ReportFiles,
@@ -175,9 +178,9 @@ impl Recording {
         let Some(writer) = self.writer.take() else {
             return;
         };
-        // Older records make room while the last lines are written.
+        // Prune old records while the last lines are being written.
         if let (Some(store), Some(number)) = (&self.store, self.number) {
-            self.room = store.prune(number);
+            self.max_size = store.prune(number);
         }
         self.tail = tokio::select! {
             biased;
@@ -190,7 +193,8 @@ impl Recording {
         }
     }
 
-    /// Waits until the file of `--events` has all lines so far, and the last line of `end` if that is given.
+    /// Waits until all lines so far have been written to the `--events` file, including the final
+    /// line for `end` if given.
     pub(super) async fn flush_events(
         &mut self,
         end: Option<&Event>,
@@ -223,7 +227,7 @@ impl Recording {
         }
     }
 
-    /// Writes the page of a run with this last event, if there is to be one.
+    /// Writes the HTML page, if one was requested, with `end` as the final event.
     pub(super) fn write_page(&self, end: &Event) {
         let Some(page) = &self.page else {
             return;
@@ -236,17 +240,19 @@ impl Recording {
         }
     }
 
-    /// Writes the last line of the record. Returns its number, and why it is missing or incomplete.
+    /// Writes the last line of the record. Returns the record's number and, if it is missing or
+    /// incomplete, the reason.
     pub(super) fn close(mut self, end: &Event) -> (Option<u64>, Option<String>) {
         if let Some(Err(error)) = self.tail.take().map(|tail| tail.end_record(end)) {
             self.why_unrecorded = Some(format!("the record of this run is incomplete: {error}"));
         }
         if let (Some(store), Some(number)) = (&self.store, self.number)
-            && store.size(number) > self.room
+            && store.size(number) > self.max_size
         {
             store.prune(number);
         }
-        // A run that the time has cut short says less than the one before it.
+        // A run that ran out of time is less informative than the previous one, so keep that
+        // record.
         let is_cut_short = matches!(&end.kind, EventKind::RunFinished(run) if run.summary.stopped == Some(StopReason::NoTimeLeft));
         if let (Some(store), Some(_), Some(replaced)) = (&self.store, self.number, self.replaced)
             && !is_cut_short
@@ -256,13 +262,14 @@ impl Recording {
         if let Some(page) = &self.page {
             page.show();
         }
-        let is_kept = self.spare_dir().is_none();
+        let is_kept = self.temp_store_dir().is_none();
         let number = if is_kept { self.number } else { None };
         (number, self.why_unrecorded)
     }
 }
 
-/// Returns what the record of a run says before its tree is opened. `tests` are TESTS with those of the list.
+/// Returns the run metadata that is known before the tree is opened. `tests` is TESTS plus the
+/// entries of `--test-list`.
 pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
     let environment = &request.environment;
     let mut env_names: Vec<String> = environment

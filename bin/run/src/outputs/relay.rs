@@ -1,6 +1,8 @@
-//! Passes events on to the reporters, and keeps the last one back from those that show the conclusion.
+//! Forwards events to the reporters, holding back the final event from those that show the
+//! conclusion.
 //!
-//! The conclusion is not known when the last test ends: a report may yet be lost, and then all others must say so.
+//! The conclusion is not known when the last test finishes: a report can still fail to be written,
+//! and all other reports must then reflect that.
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,36 +12,39 @@ use std::time::{Duration, SystemTime};
 use flotilla_execution::executor::panic_text;
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, RunStats, RunStatus};
 
-/// When a reporter learns that the run has ended. The stages come in this order.
+/// When a reporter receives the final event. The stages run in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// At once. It does not show the conclusion.
+    /// Immediately. For reporters that do not show the conclusion.
     Live,
-    /// Again whenever the conclusion changes. It writes a whole file.
+    /// Every time the conclusion changes. For reporters that write a whole file.
     Document,
-    /// Only if the tests ran to an orderly end. It changes files that people maintain.
+    /// Only if the run finished normally. For reporters that modify hand-maintained files.
     Update,
-    /// When the documents are written. It adds to a file.
+    /// After the documents are written. For reporters that append to a file.
     Log,
-    /// When all files are written. It prints for programs.
+    /// After all files are written. For reporters that print machine-readable output.
     Console,
-    /// Last, and not after an error, which has its own message. It prints for people.
+    /// Last. For reporters that print a summary for people. Skipped after an error, which prints
+    /// its own message.
     Summary,
 }
 
-/// The reporters of a run. They see each event in the order in which they were added. Clones share them.
+/// A run's reporters, which receive each event in the order in which they were added. Clones share
+/// the reporters.
 #[derive(Clone, Default)]
 pub(super) struct Relay(Rc<RefCell<RelayState>>);
 
 #[derive(Default)]
 struct RelayState {
-    /// A reporter is `None` once it is given up.
+    /// A reporter is `None` after it has panicked.
     reporters: Vec<(Stage, Option<Box<dyn Reporter>>)>,
-    /// The time and the progress at the latest event; `None` before the first.
+    /// The elapsed time and statistics at the latest event, or `None` before the first event.
     progress: Option<(Duration, RunStats)>,
-    /// The last event of the run. Actors may send further ones after a run has broken off, which reach nobody.
+    /// The run's final event. Actors may send more events after a run is aborted; those are
+    /// dropped.
     end: Option<Event>,
-    /// The text of each panic of a reporter that the conclusion does not have yet.
+    /// The messages of reporter panics that have not been added to the conclusion yet.
     panics: Vec<String>,
 }
 
@@ -48,25 +53,26 @@ impl Relay {
         self.0.borrow_mut().reporters.push((stage, Some(reporter)));
     }
 
-    /// Gives up the reporters of a stage.
+    /// Removes the reporters of a stage.
     pub(super) fn remove(&self, stage: Stage) {
         self.0
             .borrow_mut()
             .reporters
-            .retain(|(own, _)| *own != stage);
+            .retain(|(other, _)| *other != stage);
     }
 
-    /// Returns the last event, if it has come.
+    /// Returns the final event, if it has been received.
     pub(super) fn end(&self) -> Option<Event> {
         self.0.borrow().end.clone()
     }
 
-    /// Returns the time and the progress so far.
+    /// Returns the elapsed time and statistics so far.
     pub(super) fn progress(&self) -> (Duration, RunStats) {
         self.0.borrow().progress.unwrap_or_default()
     }
 
-    /// Ends a run whose actors have not done that, and begins it first if need be. Returns its last event.
+    /// Emits and returns the final event for a run whose actors did not send one. Emits a start
+    /// event first if there was none.
     pub(super) fn end_with(&self, end: RunEnd) -> Event {
         let event = |kind, elapsed| Event {
             at: SystemTime::now(),
@@ -86,21 +92,22 @@ impl Relay {
         last
     }
 
-    /// Gives the last event to the reporters of a stage.
+    /// Delivers the final event to the reporters of a stage.
     pub(super) fn conclude(&self, stage: Stage, end: &Event) {
         self.0
             .borrow_mut()
-            .call(|own| own == stage, |reporter| reporter.event(end));
+            .call(|other| other == stage, |reporter| reporter.event(end));
     }
 
-    /// Takes the texts of the panics so far.
+    /// Takes the panic messages collected so far.
     pub(super) fn take_panics(&self) -> Vec<String> {
         std::mem::take(&mut self.0.borrow_mut().panics)
     }
 }
 
 impl RelayState {
-    /// Calls the reporters of some stages. One that panics is given up, and the others go on.
+    /// Calls the reporters of the selected stages. A reporter that panics is removed, and the
+    /// others continue.
     fn call(&mut self, is_called: impl Fn(Stage) -> bool, action: impl Fn(&mut dyn Reporter)) {
         for (stage, slot) in &mut self.reporters {
             if is_called(*stage)

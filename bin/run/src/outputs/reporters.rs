@@ -1,4 +1,4 @@
-//! Creates the reporters of a run, of a replay, and of a run that could not begin.
+//! Creates the reporters for a run, a replay, or a run that could not start.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,10 +9,10 @@ use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::Encoder;
 use flotilla_report::{
-    CUTOFF, Commands, Completion, Conformance, Console, Context, Ending, Expectations, Explain,
-    Flakiness, Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, OldList,
-    ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule, Scorer,
-    SystemMemory, Tap, Times, WithoutOutput, WptReport,
+    Commands, Completion, Conformance, Console, Context, DEFAULT_SLOW_TESTS_CUTOFF, Expectations,
+    Explain, Flakiness, Footer, Github, Header, Json, Junit, Keep, KnownFailures, Matrix,
+    MatrixReporter, OldList, ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles,
+    Rerun, Schedule, Scorer, SystemMemory, Tap, Times, WithoutOutput, WptReport,
 };
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, proposed};
@@ -24,26 +24,27 @@ use super::recording::Recording;
 use super::relay::{Relay, Stage};
 use crate::request::{Outputs, Request, Subject};
 
-/// The reporters of a run. They see each event in the order in which they were added.
+/// A run's reporters, which receive each event in the order in which they were added.
 ///
-/// A report whose file cannot be written is left out, and [`Self::errors`] has the reason.
+/// A report whose file cannot be written is skipped, and the reason is added to [`Self::errors`].
 pub struct Reporters<'a> {
     outputs: &'a Outputs,
     /// What reporters need to show failures.
     context: &'a Context,
     cases: Arc<dyn Cases>,
-    /// The files of the reports.
+    /// The report files.
     pub files: ReportFiles,
-    /// Why some reports were left out.
+    /// Why some reports were skipped.
     pub errors: Vec<ReportError>,
-    /// Whether `--write-expectations` names a list that this run has not read, and that the next one may not read either.
+    /// Whether the `--write-expectations` list was not read by this run, and so may not be read by
+    /// the next one either.
     pub writes_unread_list: bool,
     relay: Relay,
     recording: Recording,
 }
 
 impl<'a> Reporters<'a> {
-    /// Begins an empty list of reporters for these tests.
+    /// Creates an empty list of reporters for these tests.
     pub fn new(
         outputs: &'a Outputs,
         context: &'a Context,
@@ -62,12 +63,12 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds any reporter.
+    /// Adds an arbitrary reporter.
     pub fn add(&self, stage: Stage, reporter: impl Reporter + 'static) {
         self.relay.add(stage, Box::new(reporter));
     }
 
-    /// Returns the reporter that passes events on to all others.
+    /// Returns the reporter that forwards events to all the others.
     pub fn relay(&self) -> Box<dyn Reporter> {
         Box::new(self.relay.clone())
     }
@@ -80,7 +81,7 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Returns what was opened, or notes why it was not.
+    /// Returns the opened value, or records the error.
     fn opened<T>(&mut self, result: Result<T, ReportError>) -> Option<T> {
         result.map_err(|error| self.errors.push(error)).ok()
     }
@@ -90,14 +91,15 @@ impl<'a> Reporters<'a> {
         self.opened(file)
     }
 
-    /// Adds the first lines, and the reporters that show the run while it goes on. `known` tells which failures are new.
+    /// Adds the header and the live progress reporters. `known` is used to determine which failures
+    /// are new.
     pub fn add_progress(&self, repeats: Repeats, known: KnownResults) {
         let Some(console) = &self.outputs.console else {
             return;
         };
         let context = self.context;
         let is_tap = console.progress == Some(ProgressStyle::Tap);
-        // TAP begins with its version.
+        // TAP output must start with its version line.
         if !console.is_continued && !is_tap {
             self.add(
                 Stage::Live,
@@ -120,7 +122,8 @@ impl<'a> Reporters<'a> {
         if console.no_capture {
             style = Box::new(WithoutOutput(style));
         }
-        // Of all styles, only TAP has the conclusion.
+        // TAP is the only style that includes the conclusion, so it must receive the final event
+        // late.
         self.relay
             .add(if is_tap { Stage::Console } else { Stage::Live }, style);
         if console.time {
@@ -138,17 +141,20 @@ impl<'a> Reporters<'a> {
     }
 
     fn cutoff(&self) -> usize {
-        self.outputs.reports.slow_tests_cutoff.unwrap_or(CUTOFF)
+        self.outputs
+            .reports
+            .slow_tests_cutoff
+            .unwrap_or(DEFAULT_SLOW_TESTS_CUTOFF)
     }
 
-    /// Adds the last lines. `rerun` tells how to run the failed tests again.
+    /// Adds the final summary. `rerun` is the command that reruns the failed tests.
     pub fn add_summary(&self, rerun: Option<Rerun>) {
         if let Some(console) = &self.outputs.console {
             if self.context.shows.known {
                 let known = KnownFailures::new(console_of_style(console), self.context.clone());
                 self.add(Stage::Summary, known);
             }
-            let ending = Ending::new(
+            let ending = Footer::new(
                 console_of_style(console),
                 Arc::clone(&self.cases),
                 self.context,
@@ -159,7 +165,8 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds the table of tests against configurations. It comes before the summary if it is added before that.
+    /// Adds the table of tests by configuration. Call this before adding the summary to print the
+    /// table above it.
     pub fn add_matrix(&self, matrix: Matrix) {
         if let Some(console) = &self.outputs.console {
             let console = console_of_style(console);
@@ -167,7 +174,7 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds the scores, which also go to the files of `--conformance`.
+    /// Adds the conformance scores, which are also written to the `--conformance` files.
     pub fn add_conformance(&mut self, scorer: Scorer) {
         let paths = &self.outputs.reports.conformance;
         if paths.is_empty() && self.outputs.console.is_none() {
@@ -177,7 +184,7 @@ impl<'a> Reporters<'a> {
             .iter()
             .filter_map(|path| self.file(Some(path)))
             .collect();
-        // As in `discard_old`, but only now it is known that there will be scores.
+        // Like `discard_old`, but deferred until we know that there will be scores.
         files.iter().for_each(ReportFile::discard_old);
         let console = self.outputs.console.as_ref();
         let has_tables = console.is_some_and(|console| !console.quiet);
@@ -191,7 +198,7 @@ impl<'a> Reporters<'a> {
         self.add(Stage::Document, scores);
     }
 
-    /// Adds the reports for programs, which every run has that asks for them, however it ends.
+    /// Adds the requested machine-readable reports. These are written however the run ends.
     pub fn add_reports(&mut self) {
         let Self {
             outputs, context, ..
@@ -248,7 +255,7 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds the reporters that write the files of tests: those of `--keep-compiled` and of `--update`.
+    /// Adds the reporters that write per-test files, for `--keep-compiled` and `--update`.
     pub(crate) fn add_test_files(&mut self, subject: &Subject) {
         let context = self.context;
         if let Some(dir) = &context.kept {
@@ -258,7 +265,8 @@ impl<'a> Reporters<'a> {
             }
         }
         if self.outputs.updates_expected {
-            // In the sandbox, only the checkout may be updated. The test root may have become a link to the cache.
+            // In the sandbox, only the checkout may be updated: the test root may have been
+            // replaced by a link to the cache.
             let test_root = if subject.sandbox {
                 None
             } else {
@@ -271,7 +279,8 @@ impl<'a> Reporters<'a> {
         }
     }
 
-    /// Adds the reporter of `--write-expectations`. With the `tree` that has read the list, it is updated; a replay has none.
+    /// Adds the reporter for `--write-expectations`. If `tree` has read the list, the list is
+    /// updated rather than replaced. A replay has no tree.
     pub fn add_expectations(&mut self, tree: Option<(&Arc<Products>, &Subject)>) {
         if let Some(path) = &self.outputs.reports.write_expectations {
             let reporter = self.expectations(path, tree);
@@ -287,7 +296,7 @@ impl<'a> Reporters<'a> {
         tree: Option<(&Arc<Products>, &Subject)>,
     ) -> Result<Expectations, ReportError> {
         if !may_be_plain_list(path) {
-            return Err(ReportError::NoListName(path.to_owned()));
+            return Err(ReportError::NotPlainListName(path.to_owned()));
         }
         let index = match tree {
             Some((products, subject)) => known_list(path, subject, products)?,
@@ -303,7 +312,8 @@ impl<'a> Reporters<'a> {
             }
             None => OldList::replaced(&bytes, self.context),
         };
-        // A list may lie among the tests, but a file of another kind there is one of them.
+        // A list may be stored among the tests, but any other file there is a test and must not be
+        // overwritten.
         let file = if old.is_list() {
             self.files.list(path)?
         } else {
@@ -326,8 +336,8 @@ impl<'a> Reporters<'a> {
         Ok(expectations)
     }
 
-    /// Adds the logs that V8's own runner has since 12.0: those named by options and, with `by_default`, the others as
-    /// well, beside the JSON results.
+    /// Adds the logs that V8's upstream runner has written since 12.0. Logs requested by options
+    /// are always added; with `by_default`, the rest are written next to the JSON results.
     pub fn add_logs(&mut self, by_default: bool) {
         let added = self.try_add_logs(by_default);
         self.opened(added);
@@ -339,7 +349,7 @@ impl<'a> Reporters<'a> {
         let mut memory = self.outputs.live.log_system_memory.clone();
         if by_default && let Some(results) = &paths.json_report {
             schedule = schedule.or_else(|| log_beside(results, "test_schedule.log"));
-            // V8 does not write this log if psutil is not installed.
+            // V8's runner likewise omits this log if it cannot measure memory (without psutil).
             if SystemMemory::is_known() {
                 memory = memory.or_else(|| log_beside(results, "memory_stats.log"));
             }
@@ -358,7 +368,8 @@ impl<'a> Reporters<'a> {
         Ok(())
     }
 
-    /// Starts the event log. It must come after the reporters that write the files of failed tests, which it names.
+    /// Starts the event log. Must be added after the reporters that write the files of failed
+    /// tests, because the log refers to those files.
     pub(crate) fn add_recording(
         &mut self,
         mut recording: Recording,
@@ -366,15 +377,16 @@ impl<'a> Reporters<'a> {
     ) {
         if let Some(reporter) = recording.start(encoder, self.outputs.replaced_record, &self.files)
         {
-            // The log itself keeps its last line back.
+            // The log holds back its last line itself, so it can be a live reporter.
             self.relay.add(Stage::Live, reporter);
         }
         self.recording = recording;
     }
 
-    /// Returns the end of a run that an error has broken off, and tells the live reporters. Files that people maintain stay
-    /// as they are. If the actors could still end the run in order, it has their end.
-    pub(crate) fn break_off(&self, cause: String) -> RunEnd {
+    /// Aborts the run after an error: notifies the live reporters and returns the [`RunEnd`].
+    /// Hand-maintained files are left unchanged. If the actors still managed to finish the run,
+    /// returns the `RunEnd` that they reported.
+    pub(crate) fn abort(&self, cause: String) -> RunEnd {
         if let Some(EventKind::RunFinished(end)) = self.relay.end().map(|event| event.kind) {
             return *end;
         }
@@ -386,8 +398,9 @@ impl<'a> Reporters<'a> {
         end
     }
 
-    /// Writes all reports of a run with this end, and returns that with the reports that were lost. A signal ends the wait
-    /// for the reader of a pipe. Must be called in an actix `System`.
+    /// Writes all reports for a run that finished with `end`, and adds any reports that could not
+    /// be written to its omissions. A signal cancels the wait for a pipe's reader. Must be called
+    /// inside an actix `System`.
     pub async fn finish(self, end: RunEnd) -> Finished {
         let last = self
             .relay
@@ -405,10 +418,10 @@ impl<'a> Reporters<'a> {
     }
 }
 
-/// Returns the path of a log beside the JSON results, unless it must not be written there.
+/// Returns the path for a log next to the JSON results, or `None` if it must not be written there.
 fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
     let log = results.with_file_name(name);
-    // The user has not named this file, so a link in its place may have come with the tree.
+    // The user did not specify this path, so a symlink there may have been planted by the checkout.
     if log.is_symlink() {
         notice!(
             "runner: warning: {} is not written: it is a symbolic link",
@@ -416,7 +429,8 @@ fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
         );
         return None;
     }
-    // No log is written beside a special file such as /dev/stdout, or beside the only writable file of a directory.
+    // No log is written next to a special file such as /dev/stdout, or next to the only writable
+    // file in a directory.
     let is_special = results.metadata().is_ok_and(|meta| !meta.is_file());
     let is_writable = ReadRoot::default()
         .destination(&log)
@@ -425,15 +439,15 @@ fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
     (!is_special && is_writable).then_some(log)
 }
 
-/// Returns the features that are only proposed, in the checkout of test262.
+/// Returns the features that the test262 checkout lists as proposals.
 pub fn proposed_features(root: &ReadRoot, subject: &Subject) -> Vec<String> {
-    // Without this file, all unknown features count as newer ones.
+    // Without this file, all unknown features are treated as newer features.
     let checkout = subject.suites.test262.clone().unwrap_or_default();
     let features = root.text(checkout.join("features.txt")).unwrap_or_default();
     proposed(&features)
 }
 
-/// Returns the files for the reports of a run, none of which may be one that the run reads.
+/// Returns the set of report files for a run, which rejects any file that the run reads.
 pub fn report_files(request: &Request) -> ReportFiles {
     let subject = &request.subject;
     let mut inputs = subject.settings_files();
@@ -449,8 +463,8 @@ pub fn report_files(request: &Request) -> ReportFiles {
     ReportFiles::for_tree(&request.root()).keeping(inputs)
 }
 
-/// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
-/// stays, and the run says why when it opens its reports.
+/// Deletes the reports of an earlier run, which would be mistaken for this run's if it were killed.
+/// An unusable file is left in place; the error is reported when the run opens its reports.
 pub fn discard_old(request: &Request) {
     let paths = &request.outputs.reports;
     let mut files = report_files(request);
@@ -478,20 +492,21 @@ pub fn discard_old(request: &Request) {
     }
 }
 
-/// Keeps reports away from the list of `--write-expectations`, which people maintain.
+/// Prevents reports from overwriting the hand-maintained `--write-expectations` list.
 pub fn reserve_list(outputs: &Outputs, files: &mut ReportFiles) {
     if let Some(list) = &outputs.reports.write_expectations
         && list.is_file()
     {
-        // A list that cannot be written is in no danger.
+        // A list that is not writable cannot be overwritten anyway.
         let _ = files.file(list);
     }
 }
 
-/// Returns which of `--expectations` is also the file of `--write-expectations`, if one is.
+/// Returns the index of the `--expectations` file that is also the `--write-expectations` file, if
+/// any.
 ///
 /// # Errors
-/// [`ReportError`] if it is no plain list.
+/// Fails if that file is not a plain list.
 fn known_list(
     path: &Path,
     subject: &Subject,
@@ -508,7 +523,7 @@ fn known_list(
             .is_ok_and(|given| given == written)
         {
             if !products.is_plain_list(index) {
-                return Err(ReportError::OtherForm(path.to_owned()));
+                return Err(ReportError::ConflictingFormat(path.to_owned()));
             }
             return Ok(Some(index));
         }

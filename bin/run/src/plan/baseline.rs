@@ -1,4 +1,4 @@
-//! `--baseline`: checks the earlier build that the user has named.
+//! Validates the earlier build given with `--baseline`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,19 +10,19 @@ use flotilla_suites::Products;
 
 use crate::request::BaselinePolicy;
 
-/// Why there is no baseline to compare with.
+/// An invalid `--baseline` argument.
 #[derive(Debug, thiserror::Error)]
 pub enum BaselineError {
-    /// The path leads nowhere.
+    /// The path does not exist or cannot be accessed.
     #[error("invalid --baseline: {}: {}", .0.display(), .1)]
     Missing(PathBuf, #[source] io::Error),
     /// The file cannot be executed.
     #[error("invalid --baseline: {} is not a program", .0.display())]
     NoProgram(PathBuf),
-    /// The directory has none of these programs.
-    #[error("invalid --baseline: {} has none of the programs of these tests: {}", .0.display(), .1)]
+    /// The directory contains none of these programs.
+    #[error("invalid --baseline: {} contains none of the programs that these tests need: {}", .0.display(), .1)]
     NoEngine(PathBuf, String),
-    /// The path cannot be a word of a command.
+    /// The path is not UTF-8, so it cannot be used as a command argument.
     #[error("invalid --baseline: {} is not UTF-8", .0.display())]
     NotText(PathBuf),
 }
@@ -34,7 +34,8 @@ pub enum BaselineError {
 pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, BaselineError> {
     let tolerates_failures = policy.tolerates_failures;
     let missing = |source| BaselineError::Missing(policy.path.clone(), source);
-    // Links stay, as an engine may look for its snapshot beside the name by which it was started.
+    // Symlinks are not resolved, because an engine may look for its snapshot next to the path it
+    // was started with.
     let path = std::path::absolute(&policy.path).map_err(missing)?;
     let is_dir = path.metadata().map_err(missing)?.is_dir();
     let text = path
@@ -62,10 +63,10 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
     })
 }
 
-/// Returns the name of the program for which a baseline stands that is a single file.
+/// Returns the name of the program that a single-file baseline replaces.
 fn replaced_engine(tree: &Products) -> String {
-    // Tests with only one program, such as a GoogleTest binary, need not call it their engine. A program outside the
-    // tree, such as `sh`, is no part of the build.
+    // If the tests use only one program, such as a GoogleTest binary, it need not be the main
+    // engine. A program outside the tree, such as `sh`, is not part of the build.
     if let [only] = tree.programs()[..] {
         let is_outside =
             matches!(only, Program::Shell(path) if Path::new(&path.relative()).is_absolute());

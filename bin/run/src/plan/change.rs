@@ -1,8 +1,8 @@
-//! The change that a run is about, by which `--order likely` guesses which tests will fail.
+//! The source change under test, which `--order likely` uses to guess which tests will fail.
 //!
-//! The change is the working tree against HEAD, or the last commit if the working tree is clean,
-//! unless `--changes` names another. It only ever affects the order of tests. So if git cannot
-//! tell what has changed, there is no change and no error, unless the user has named one.
+//! Unless `--changes` specifies one, the change is the diff between the working tree and HEAD, or
+//! the last commit if the working tree is clean. It only affects the order of tests, so a git
+//! failure is treated as an empty change. It is an error only if the user specified the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -12,44 +12,46 @@ use std::time::Duration;
 
 use super::git::{Git, GitError};
 
-/// A change of more files, such as a merge or a new format, points to no tests in particular.
+/// A change to more files than this, such as a merge or a reformatting, points to no particular
+/// tests.
 const MAX_FILES: usize = 200;
-/// A longer diff counts as no change, for the same reason.
+/// The maximum size of a diff. A longer one points to no particular tests, so it is ignored.
 const MAX_DIFF_BYTES: usize = 8 << 20;
-/// The time that git has for each answer if the user has not named the change.
+/// The timeout for each git command if the user did not specify the change.
 const GIT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The weight of a word in a changed line. Names of files and functions have 1. Of the values from
-/// 0.15 to 0.5, this one found real bugs of V8 soonest.
+/// The weight of a word in a changed line, where file and function names have weight 1. Of the
+/// values from 0.15 to 0.5, this one found real V8 bugs soonest.
 const LINE_WEIGHT: f32 = 0.3;
-/// Shorter words, such as `if` and `js`, mean nothing.
+/// The minimum length of a word. Shorter words, such as `if` and `js`, carry no information.
 const MIN_WORD: usize = 3;
 
 /// Why the value of `--changes` cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ChangeError {
-    /// The file with the diff cannot be read.
+    /// The diff file cannot be read.
     #[error("invalid --changes: cannot read {}: {}", .0.display(), .1)]
     Read(PathBuf, #[source] io::Error),
-    /// The file has no diff.
+    /// The file does not contain a diff.
     #[error("invalid --changes: {} is not a unified diff", .0.display())]
     NoDiff(PathBuf),
-    /// There is no such file, and git does not know such a revision.
+    /// The value is neither an existing file nor a git revision.
     #[error("invalid --changes: '{0}' is neither a file nor a revision: {1}")]
     Revision(String, #[source] GitError),
 }
 
-/// What a diff says about the tests that it may break.
+/// The parts of a diff that hint at which tests it may break.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Change {
     /// The changed files, relative to the top of their repository.
     files: BTreeSet<PathBuf>,
-    /// The words of the change in lower case, with their weights.
+    /// The words in the change, in lower case, with their weights.
     pub words: BTreeMap<Vec<u8>, f32>,
 }
 
 impl Change {
-    /// Reads the change that `--changes` names: a file with a diff, or else a revision with which
-    /// the working tree of `repository` is compared. Untracked files below `tests` are part of that.
+    /// Reads the change given with `--changes`: either a diff file, or a revision to compare with
+    /// the working tree of `repository`. For a revision, untracked files under `tests` are
+    /// included.
     ///
     /// # Errors
     /// [`ChangeError`]
@@ -82,7 +84,7 @@ impl Change {
         Ok(change)
     }
 
-    /// Asks git for the latest change in `repository`. Untracked files below `tests` are part of it.
+    /// Queries git for the latest change in `repository`, including untracked files under `tests`.
     pub fn latest(mut git: Git<'_>, repository: &Path, tests: &Path) -> Self {
         git.timeout = GIT_TIMEOUT;
         let diff = git.first_diff(repository, &[&["HEAD"], &["HEAD^", "HEAD"]], MAX_DIFF_BYTES);
@@ -107,7 +109,7 @@ impl Change {
         }
     }
 
-    /// Reads a unified diff; `None` if it changes too many files.
+    /// Parses a unified diff. Returns `None` if it changes too many files.
     fn parse(diff: &[u8]) -> Option<Self> {
         let mut change = Self::default();
         let mut previous: &[u8] = b"";
@@ -128,7 +130,7 @@ impl Change {
             } else if let Some(name) = line.strip_prefix(b"rename to ") {
                 change.files.insert(flotilla_os::os_string(name).into());
             } else if line.starts_with(b"diff ") {
-                // A binary file has only this line.
+                // Count these headers too, because a binary file has no `---` and `+++` lines.
                 headers += 1;
             } else if matches!(line, [b'+' | b'-', ..]) && !line.starts_with(b"--- ") {
                 change.add_words(line, LINE_WEIGHT);
@@ -150,8 +152,8 @@ impl Change {
         self.files.is_empty()
     }
 
-    /// Whether this file is part of the change. A diff does not say where its paths begin, so any
-    /// end of the path may match.
+    /// Whether this file is part of the change. A diff does not specify what its paths are relative
+    /// to, so any suffix of the path may match.
     pub fn has_file(&self, file: &Path) -> bool {
         let mut ends = file
             .ancestors()
@@ -160,7 +162,7 @@ impl Change {
     }
 }
 
-/// Reads a file with a diff; `None` if it is too long.
+/// Reads a diff file. Returns `None` if it is too long.
 fn read_diff(path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
     let mut diff = Vec::new();
     File::open(path)
@@ -173,7 +175,8 @@ fn read_diff(path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
     Ok((diff.len() <= MAX_DIFF_BYTES).then_some(diff))
 }
 
-/// Returns the path in a diff's line about a file, without git's `a/` or `b/` and diff's date.
+/// Returns the path in a diff's file header, without git's `a/` or `b/` prefix and diff's
+/// timestamp.
 fn file_name(text: &[u8]) -> PathBuf {
     let name = text
         .split(|byte| matches!(byte, b'\t' | b'\r'))
@@ -186,8 +189,8 @@ fn file_name(text: &[u8]) -> PathBuf {
     flotilla_os::os_string(name).into()
 }
 
-/// Returns the name before the first `(` in the line that begins a hunk, where diff repeats the
-/// head of the function.
+/// Returns the name before the first `(` in a hunk header, where diff repeats the signature of the
+/// enclosing function.
 fn function_name(line: &[u8]) -> &[u8] {
     let Some(end) = line.iter().position(|byte| *byte == b'(') else {
         return b"";
@@ -196,7 +199,8 @@ fn function_name(line: &[u8]) -> &[u8] {
     words.next().unwrap_or_default()
 }
 
-/// Splits a text into words, also within names: `JSArray_sortBy` has `Array` and `sort`.
+/// Splits text into words, including within identifiers: `JSArray_sortBy` yields `Array` and
+/// `sort`.
 pub fn words(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
     let next = move || {
         text = &text[text.iter().position(u8::is_ascii_alphabetic)?..];
@@ -204,15 +208,15 @@ pub fn words(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
             .iter()
             .take_while(|byte| byte.is_ascii_uppercase())
             .count();
-        let small = text[capitals..]
+        let lowercase = text[capitals..]
             .iter()
             .take_while(|byte| byte.is_ascii_lowercase())
             .count();
-        // Of several capitals, the last one begins the next word if small letters follow.
-        let length = if capitals > 1 && small > 0 {
+        // In a run of capitals followed by lower case, the last capital starts the next word.
+        let length = if capitals > 1 && lowercase > 0 {
             capitals - 1
         } else {
-            capitals + small
+            capitals + lowercase
         };
         let (word, rest) = text.split_at(length);
         text = rest;

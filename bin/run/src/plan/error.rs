@@ -1,4 +1,4 @@
-//! Why a request has no plan.
+//! Errors that prevent a request from being planned.
 
 use std::path::PathBuf;
 
@@ -11,144 +11,144 @@ use super::baseline::BaselineError;
 use super::change::ChangeError;
 use crate::request::TestListError;
 use crate::tree::builds::BuildsError;
-use crate::tree::engines::NoGoogleTest;
+use crate::tree::engines::NotGoogleTest;
 use crate::tree::preparation::PreparationError;
 
-/// Why a request has no plan.
+/// An error that prevents a request from being planned.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
-    /// The builds cannot be chosen.
+    /// The builds cannot be selected.
     #[error(transparent)]
     Builds(#[from] BuildsError),
-    /// The machine lacks what an option needs.
+    /// An option requires something that this machine lacks.
     #[error(transparent)]
     Preparation(#[from] PreparationError),
     /// The tree cannot be opened.
     #[error("{0}")]
     Open(#[from] OpenError),
-    /// The tree cannot be opened for this one of several builds.
+    /// The tree cannot be opened for this build, which is one of several.
     #[error("cannot test {0}: {1}")]
     Product(String, #[source] Box<OpenError>),
-    /// The builds have too many tests together.
+    /// The builds have too many tests in total.
     #[error("cannot run these together: {0}")]
     Products(#[from] ProductsError),
     /// A suite cannot be read, for this reason.
     #[error("{0}")]
     Unreadable(String),
-    /// A suite lacks its tests; the text says how to fetch them.
+    /// A suite's tests are missing. The message explains how to fetch them.
     #[error("{0}")]
     NoData(String),
     /// An engine cannot be started.
     #[error("{0}")]
     Engine(#[from] EngineError),
-    /// An expression is invalid.
+    /// A filter expression is invalid.
     #[error("cannot use --filter: {0}")]
     Filter(#[from] FilterError),
-    /// The list of tests cannot be used.
+    /// The `--test-list` file cannot be used.
     #[error(transparent)]
     TestList(#[from] TestListError),
-    /// Some of TESTS or of `--exclude` name no test.
+    /// Some TESTS or `--exclude` arguments match no test.
     #[error("{message}")]
     UnknownTests {
-        /// A line for each.
+        /// One line for each unmatched argument.
         message: String,
-        /// Those of TESTS.
+        /// The unmatched TESTS arguments.
         names: Vec<String>,
     },
-    /// The names that do not exist are those of a list of tests.
+    /// The unknown names come from a `--test-list` file.
     #[error("{source}\n    --test-list: {}", .places.join("\n    --test-list: "))]
     InList {
-        /// What is wrong with them.
+        /// The underlying error.
         source: Box<PlanError>,
-        /// `FILE:LINE: TEST` for each.
+        /// `FILE:LINE: TEST` for each unknown name.
         places: Vec<String>,
     },
-    /// A name does not exist, and the user has probably meant something else.
+    /// A name is unknown, and the user probably meant something else.
     #[error("{source}\nhelp: {help}")]
     WithHelp {
-        /// What is wrong with the name.
+        /// The underlying error.
         source: Box<PlanError>,
         /// What to do instead.
         help: String,
     },
-    /// The test is named with a variant that it does not have.
+    /// A test was specified with a variant that it does not run in.
     #[error(
-        "no test matches '{0}': it does not run in this variant, or --variants does not select that"
+        "no test matches '{0}': it does not run in this variant, or --variants does not select it"
     )]
     NoSuchVariant(String),
-    /// One of TESTS is a program, but none with tests.
+    /// A TESTS argument is a program that contains no tests.
     #[error(transparent)]
-    NoGoogleTest(#[from] NoGoogleTest),
-    /// One of TESTS was meant as a subcommand.
+    NotGoogleTest(#[from] NotGoogleTest),
+    /// A TESTS argument was meant as a subcommand.
     #[error("'{0}' is a subcommand and must come first: runner {0} ...")]
     LateSubcommand(String),
-    /// The word after `--write-expectations` was meant as one of TESTS.
+    /// The argument after `--write-expectations` was meant as a TESTS argument.
     #[error(
-        "will not write to '{list}', which names tests; to update the project's list for them, reverse the order: {list} --write-expectations",
+        "will not write to '{list}', which selects tests\nhelp: to update the project's list for them, reverse the order: {list} --write-expectations",
         list = .0.display()
     )]
     ListNamesTests(PathBuf),
-    /// The tests have no scores.
+    /// The selected tests have no conformance score.
     #[error(
         "--conformance works only for test262 and WPT on any engine, or in a checkout of Node.js"
     )]
     NoConformance,
-    /// The tests have scores of several kinds.
-    #[error("--conformance gives the score of one suite: name test262 or wpt")]
+    /// The selected tests have several kinds of conformance score.
+    #[error("--conformance can only score one suite at a time\nhelp: select either test262 or wpt")]
     SeveralScores,
-    /// The baseline is no build of these tests.
+    /// The baseline is not a build for these tests.
     #[error(transparent)]
     Baseline(#[from] BaselineError),
-    /// The named change cannot be read.
+    /// The change given with `--changes` cannot be read.
     #[error(transparent)]
     Change(#[from] ChangeError),
-    /// The history is turned off, but asked for flaky tests.
+    /// Flaky tests were requested from the history, but it is disabled.
     #[error("--flaky-from-history needs the history, which --no-history turns off")]
     NoFlakyHistory,
-    /// The history is turned off, but asked for failed tests.
+    /// Failed tests were requested from the history, but it is disabled.
     #[error("--rerun-failed and failed(last) need the history, and --no-history is set")]
     NoHistory,
     /// The history cannot be read.
     #[error("cannot read the history: {0}")]
     History(#[from] DatabaseError),
-    /// The history does not know which tests failed.
+    /// The history has no runs of this configuration.
     #[error("there was no earlier run of this configuration ({configuration}){}", alternatives(.others))]
     NoRuns {
         /// The configuration of the request.
         configuration: String,
-        /// The configurations that the history has.
+        /// The configurations that the history does contain.
         others: Vec<String>,
     },
-    /// There is no place for records.
+    /// There is nowhere to store run records.
     #[error("runs are not recorded: found neither a build nor a cache directory")]
     NoRecords,
     /// The record of an earlier run cannot be read.
     #[error(transparent)]
     Record(#[from] RecordError),
-    /// The record of this run does not tell what is left to do.
+    /// The record of this run does not list the tests that remain to be run.
     #[error(
-        "no test failed in {0}, but it ended early, and its log does not name the tests that did not run"
+        "no test failed in {0}, but it ended early, and its log does not list the tests that did not run"
     )]
     UnknownRest(String),
-    /// The earlier run has left nothing to do. That is no fault.
+    /// The earlier run left nothing to rerun. This is not a failure.
     #[error("No tests to rerun: none failed when they last ran.")]
     NothingToRerun,
 }
 
 fn alternatives(others: &[String]) -> String {
     if others.is_empty() {
-        return ": run the tests first".into();
+        return "\nhelp: run the tests first".into();
     }
     format!("\n    the history has runs of: {}", others.join("; "))
 }
 
 impl PlanError {
-    /// Returns the suites or tests that the error is about, if it is that they do not exist.
+    /// Returns the unknown suites or tests, if that is what the error is about.
     pub(super) fn unknown_names(&self) -> &[String] {
         if let Self::UnknownTests { names, .. } = self {
             return names;
         }
-        match self.of_opening() {
+        match self.open_error() {
             Some(
                 OpenError::UnknownSuite { name, .. }
                 | OpenError::UnsupportedSuite { name, .. }
@@ -158,16 +158,16 @@ impl PlanError {
         }
     }
 
-    /// Whether the request is sound, and only selects no test at present.
+    /// Whether the request is valid but currently selects no tests.
     pub fn is_empty_selection(&self) -> bool {
         let is_filtered_out = matches!(
-            self.of_opening(),
+            self.open_error(),
             Some(OpenError::NothingLeft { .. } | OpenError::NothingFailed)
         );
         is_filtered_out || matches!(self, Self::NothingToRerun)
     }
 
-    fn of_opening(&self) -> Option<&OpenError> {
+    fn open_error(&self) -> Option<&OpenError> {
         match self {
             Self::Open(error) => Some(error),
             Self::Product(_, error) => Some(error),
@@ -175,7 +175,8 @@ impl PlanError {
         }
     }
 
-    /// Tells errors that the user can mend on the command line from those of the tree or the machine.
+    /// Returns the exit code, which distinguishes errors that the user can fix on the command line
+    /// from problems with the tree or the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::NothingToRerun => ExitCode::Success,
@@ -194,7 +195,7 @@ impl PlanError {
             | Self::TestList(_)
             | Self::UnknownTests { .. }
             | Self::NoSuchVariant(_)
-            | Self::NoGoogleTest(_)
+            | Self::NotGoogleTest(_)
             | Self::LateSubcommand(_)
             | Self::NoConformance
             | Self::Baseline(_)

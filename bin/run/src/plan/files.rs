@@ -6,42 +6,43 @@ use std::path::PathBuf;
 use flotilla_messages::Cases;
 use flotilla_messages::case::{named_files, normalize};
 use flotilla_os::ReadRoot;
-use flotilla_store::engine::{survey, with_files_beside};
+use flotilla_store::engine::{requirements, with_files_beside};
 use flotilla_suites::{Products, SETTINGS_FILE};
 
 use super::setup::TreeSetup;
 use crate::request::Request;
 use crate::tree::engines::fixed_engines;
 use crate::tree::environment::library_path;
-use crate::tree::left_out::test_root;
 use crate::tree::mentions;
+use crate::tree::omitted::test_root;
 
-/// The files on which the selection and the results of a run depend. All paths are absolute. Some files do not exist, but
-/// would count if they did.
+/// The files that a run's selection and results depend on. All paths are absolute. Some of the
+/// files do not exist, but would affect the run if they were created.
 #[derive(Clone, Debug, Default)]
 pub struct RunFiles {
-    /// The programs under test, apart from those that the run may build.
+    /// The programs under test, except those that the run may build.
     pub engines: BTreeSet<PathBuf>,
-    /// What people edit or build: the engines with their libraries and snapshots, the settings, the lists, and the source
-    /// and the expected file of each test.
+    /// The files that people edit or build: the engines with their libraries and snapshots, the
+    /// settings, the lists, and each test's source and expected file.
     pub inputs: BTreeSet<PathBuf>,
-    /// The other files that tests name in their commands or their text, and the `inputs` of their suites, which may be
-    /// directories. Most are harnesses, but a test may write to one.
+    /// Other files that tests mention in their commands or source, and the `inputs` of their
+    /// suites, which may be directories. Most are harnesses, but a test may also write to one.
     pub named: BTreeSet<PathBuf>,
-    /// The directories in which tests are found, at any depth.
+    /// The directories that are searched recursively for tests.
     pub searched: BTreeSet<PathBuf>,
-    /// The directory in which suites are found.
+    /// The directory that contains the suites.
     pub test_root: PathBuf,
-    /// The history keys of the tests that these files are for.
+    /// The history keys of the tests that these files belong to.
     pub tests: BTreeSet<u64>,
 }
 
 impl RunFiles {
-    /// Returns the files that are known without a plan: the settings, what these name, and the tree's own engine.
+    /// Returns the files that are known without a plan: the settings, the files they refer to, and
+    /// the tree's default engine.
     pub fn from_request(request: &Request) -> Self {
         let mut files = Self::named_by(request);
         files.searched.insert(files.test_root.clone());
-        // A build that cannot be read has no engine to wait for.
+        // Ignore errors: if a build cannot be read, its engine's path is unknown.
         let builds = TreeSetup::new(request).and_then(|setup| setup.describe());
         for build in builds.unwrap_or_default() {
             files
@@ -51,7 +52,7 @@ impl RunFiles {
         files
     }
 
-    /// Returns the files of these tests of `products`.
+    /// Returns the files for these tests of `products`.
     pub(super) fn from_tests(
         root: &ReadRoot,
         products: &Products,
@@ -64,15 +65,16 @@ impl RunFiles {
             files.add_engine(engine, &library_path(request));
         }
         for suite in products.suite_names() {
-            // test262 and Node's tests may lie in the test root itself.
-            let own = files.test_root.join(suite);
-            files.searched.insert(if own.is_dir() {
-                own
+            // The tests of test262 and Node may be directly in the test root.
+            let suite_dir = files.test_root.join(suite);
+            files.searched.insert(if suite_dir.is_dir() {
+                suite_dir
             } else {
                 files.test_root.clone()
             });
         }
-        // Tests that run several times have the same files each time, and there may be no end of them.
+        // Repeated tests use the same files in every round, and the rounds may be endless, so
+        // examine only the first round.
         let cases = if products.repeats().is_several() {
             products
         } else {
@@ -98,7 +100,8 @@ impl RunFiles {
             files.named.extend(mentions::in_script(&source, root));
             files.add_source(source);
         }
-        // Most of these were only words. What lies outside the tree is the machine's, such as `/bin/sh`.
+        // Most candidates are plain words rather than paths. Files outside the tree, such as
+        // `/bin/sh`, belong to the machine.
         files
             .named
             .retain(|path| path.starts_with(root) && path.is_file());
@@ -111,7 +114,7 @@ impl RunFiles {
         files
     }
 
-    /// Returns the files of settings, and the files that the request names.
+    /// Returns the settings files and the files that the request refers to.
     fn named_by(request: &Request) -> Self {
         let Request {
             subject,
@@ -151,7 +154,7 @@ impl RunFiles {
 
     fn add_engine(&mut self, engine: PathBuf, library_path: &[PathBuf]) {
         self.inputs.extend(with_files_beside(&engine));
-        match survey(std::slice::from_ref(&engine), library_path) {
+        match requirements(std::slice::from_ref(&engine), library_path) {
             Ok(found) => self.inputs.extend(found.libraries.into_values()),
             Err(error) => log::debug!("the libraries of {} are unknown: {error}", engine.display()),
         }
@@ -159,7 +162,7 @@ impl RunFiles {
     }
 
     fn add_source(&mut self, source: PathBuf) {
-        // A suite may take its tests from outside its directory.
+        // A suite's tests may be outside its directory, so search the test's directory too.
         if !self.searched.iter().any(|dir| source.starts_with(dir)) {
             self.searched.extend(source.parent().map(PathBuf::from));
         }

@@ -1,4 +1,4 @@
-//! Asks git which files were changed.
+//! Queries git for changed files.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,11 +11,11 @@ use flotilla_os::{PathExt, ReadRoot, is_repository};
 use super::commands::command_runner;
 use crate::request::{Environment, Request};
 
-/// Lists files that are not tracked, each ended by a NUL.
+/// The arguments that list untracked files, NUL-terminated.
 const UNTRACKED: [&str; 4] = ["ls-files", "--others", "--exclude-standard", "-z"];
 
-/// The variables that git sets for its hooks. They are about one repository and its working directory, while tests may be
-/// in other directories, and in repositories within it.
+/// The variables that git sets for its hooks. They are unset for our commands, because they refer
+/// to a single repository and tests may be in other directories or in nested repositories.
 const HOOK_VARIABLES: [&str; 7] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
@@ -26,36 +26,36 @@ const HOOK_VARIABLES: [&str; 7] = [
     "GIT_ALTERNATE_OBJECT_DIRECTORIES",
 ];
 
-/// The options that keep git from writing to the repository, and from starting a daemon.
+/// The options that prevent git from writing to the repository or starting a daemon.
 const READ_ONLY: [&str; 3] = ["--no-optional-locks", "-c", "core.fsmonitor=false"];
-/// The number of bytes that a list of files may have.
+/// The maximum size of a file list, in bytes.
 const MAX_LIST: usize = 1 << 28;
 
-/// The time that a command has by default.
+/// The default timeout for a command.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Why git cannot tell which files were changed.
+/// An error while querying git.
 #[derive(Debug, thiserror::Error)]
 pub enum GitError {
-    /// The revision would be taken for an option.
-    #[error("a revision does not begin with '-'")]
+    /// The revision would be parsed as an option.
+    #[error("a revision cannot start with '-'")]
     Option,
-    /// The text names several revisions.
-    #[error("'{0}' is a range: name one revision; the files as they are now are compared with it")]
+    /// The string is a range rather than a single revision.
+    #[error("'{0}' is a range: specify a single revision to compare the working tree with")]
     Range(String),
-    /// Git does not start.
+    /// Git could not be spawned.
     #[error("cannot run git: {0}")]
     Start(#[source] Box<dyn std::error::Error + Send + Sync>),
-    /// Git has taken too long.
-    #[error("git has not answered in time")]
+    /// Git timed out.
+    #[error("git timed out")]
     TimedOut,
-    /// The answer is longer than its limit.
-    #[error("git has printed too much")]
+    /// The output exceeded its size limit.
+    #[error("git printed too much output")]
     TooLong,
-    /// Git has failed, with this first line.
+    /// Git failed. Contains the first line of its stderr.
     #[error("git: {0}")]
     Failed(String),
-    /// Git finds no repository inside the sandbox, and has said so with this line.
+    /// Git found no repository inside the sandbox. Contains its error message.
     #[error(
         "git: {0}\nhelp: if the repository is outside the sandbox, pass its .git with --inputs"
     )]
@@ -66,7 +66,7 @@ pub enum GitError {
 pub struct Git<'a> {
     pub(super) root: &'a ReadRoot,
     request: &'a Request,
-    /// The timeout of each command.
+    /// The timeout for each command.
     pub(super) timeout: Duration,
 }
 
@@ -80,11 +80,12 @@ impl<'a> Git<'a> {
         }
     }
 
-    /// Returns the first unified diff of these comparisons that is not empty, or an empty one. A comparison has two
-    /// revisions of the repository of `dir`, or one that is compared with the working tree.
+    /// Returns the first non-empty unified diff among `comparisons`, or an empty diff. Each
+    /// comparison is either two revisions of the repository that contains `dir`, or one revision to
+    /// compare with the working tree.
     ///
     /// # Errors
-    /// Why git cannot tell; [`GitError::TooLong`] if the diff has more than `max_bytes`.
+    /// Fails if git fails, or with [`GitError::TooLong`] if the diff exceeds `max_bytes`.
     pub fn first_diff(
         &self,
         dir: &Path,
@@ -110,8 +111,8 @@ impl<'a> Git<'a> {
         ];
         session.max_output = max_bytes;
         for revisions in comparisons {
-            let words = [&options, *revisions, &["--"]].concat();
-            let diff = session.run(&top, &words)?;
+            let args = [&options, *revisions, &["--"]].concat();
+            let diff = session.run(&top, &args)?;
             if !diff.is_empty() {
                 return Ok(diff);
             }
@@ -119,16 +120,17 @@ impl<'a> Git<'a> {
         Ok(Vec::new())
     }
 
-    /// Returns the absolute paths of the files below `dir` that are neither tracked nor ignored.
+    /// Returns the absolute paths of the files under `dir` that are neither tracked nor ignored.
     ///
     /// # Errors
-    /// Why git cannot tell.
+    /// Fails if git fails.
     pub fn untracked(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
         let (session, _) = self.session(dir)?;
         Ok(paths(dir, &session.run(dir, &UNTRACKED)?).collect())
     }
 
-    /// Prepares for commands in the repository of `dir`, and returns its top as well.
+    /// Returns a session for the repository that contains `dir`, and the repository's top-level
+    /// directory.
     fn session(&self, dir: &Path) -> Result<(GitSession, PathBuf), GitError> {
         let environment = &self.request.environment;
         let session = GitSession {
@@ -145,15 +147,15 @@ impl<'a> Git<'a> {
         }
     }
 
-    /// Returns the absolute paths of the files in the tree's repository that differ from those of a revision, including
-    /// deleted and untracked ones, but not ignored ones.
+    /// Returns the absolute paths of the files in the tree's repository that differ from a
+    /// revision. Deleted and untracked files are included, and ignored files are not.
     ///
-    /// Below `tests`, submodules are compared with the commit that the revision has of them, and in repositories that are
-    /// ignored, such as V8's test262 data, the files with uncommitted changes count. All files of an untracked repository
-    /// do.
+    /// Under `tests`, nested repositories are checked too. A submodule is compared with the commit
+    /// that the revision pins. An ignored repository, such as V8's test262 data, contributes its
+    /// uncommitted changes. An untracked repository contributes all its files.
     ///
     /// # Errors
-    /// Why git cannot tell: in its own words if there are any.
+    /// Fails if git fails, with git's message if it printed one.
     pub fn changed_files(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
         if revision.starts_with('-') {
             return Err(GitError::Option);
@@ -164,30 +166,31 @@ impl<'a> Git<'a> {
             return Err(GitError::Range(revision.into()));
         }
         let mut changed = session.differing(&top, revision)?;
-        // Not in the whole tree: V8 has dozens of submodules, some of them large.
+        // Only under `tests`, not in the whole tree: V8 has dozens of submodules, some of them
+        // large.
         if let Some(tests) = tests
             .real_path()
             .ok()
             .filter(|tests| tests.starts_with(&top))
         {
-            changed.extend(session.differing_in_others(&tests, revision)?);
+            changed.extend(session.differing_in_nested(&tests, revision)?);
         }
         Ok(changed)
     }
 }
 
-/// Where git runs.
+/// The environment and limits for running git commands.
 struct GitSession {
     runner: Box<dyn ListRunner>,
     environment: Environment,
     timeout: Duration,
-    /// The number of bytes that a command may print.
+    /// The maximum output of a command, in bytes.
     max_output: usize,
 }
 
 impl GitSession {
-    /// Returns the files of the repository whose top is `top` that differ from those of a revision, with those of untracked
-    /// repositories within it, but not of submodules.
+    /// Returns the files in the repository at `top` that differ from a revision. Includes the files
+    /// of nested untracked repositories, but not those of submodules.
     fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
         let diff = [
             "diff",
@@ -210,8 +213,8 @@ impl GitSession {
         Ok(files)
     }
 
-    /// Returns the changed files of the submodules and the ignored repositories below `tests`.
-    fn differing_in_others(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
+    /// Returns the changed files in the submodules and ignored repositories under `tests`.
+    fn differing_in_nested(&self, tests: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
         let mut changed = Vec::new();
         for entry in self
             .run(tests, &["ls-tree", "-r", "-d", "-z", revision])?
@@ -234,7 +237,7 @@ impl GitSession {
                 .or_else(|reason| {
                     let shown = path.display();
                     notice!(
-                        "runner: warning: only uncommitted changes are known of {shown}: {reason}"
+                        "runner: warning: only uncommitted changes are detected in {shown}: {reason}"
                     );
                     self.differing(&path, "HEAD")
                 });
@@ -259,9 +262,10 @@ impl GitSession {
         Ok(path.real_path().unwrap_or(path))
     }
 
-    /// Runs git in a directory, and returns what it prints.
-    fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, GitError> {
-        // A partial clone would otherwise wait for the network to fetch what it lacks.
+    /// Runs git in a directory and returns its stdout.
+    fn run(&self, dir: &Path, args: &[&str]) -> Result<Vec<u8>, GitError> {
+        // Disallow all protocols, or a partial clone would block on the network to fetch missing
+        // objects.
         let env = BTreeMap::from([("GIT_ALLOW_PROTOCOL".into(), String::new())]);
         let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
         argv.extend(
@@ -269,7 +273,7 @@ impl GitSession {
                 .into_iter()
                 .flatten(),
         );
-        argv.extend(READ_ONLY.iter().chain(words).map(OsString::from));
+        argv.extend(READ_ONLY.iter().chain(args).map(OsString::from));
         let unset_env = HOOK_VARIABLES.map(String::from).to_vec();
         let command = ListCommand {
             argv,
@@ -288,24 +292,27 @@ impl GitSession {
         if output.exit.success() {
             return Ok(output.stdout);
         }
-        let said = String::from_utf8_lossy(&output.stderr);
-        let first = said.lines().next().unwrap_or("it failed without a message");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let first = stderr
+            .lines()
+            .next()
+            .unwrap_or("it failed without a message");
         Err(GitError::Failed(first.trim_start_matches("fatal: ").into()))
     }
 }
 
-/// Returns the options that lead to the repository of `dir`, if only variables do. The hook of a bare repository may name
-/// a working directory, which then has no `.git`.
+/// Returns the options that locate the repository of `dir`, if it is only identified by environment
+/// variables. A bare repository's hook may specify a working directory, which then has no `.git`.
 fn named_repository(dir: &Path, environment: &Environment) -> Option<[OsString; 4]> {
     let named = |variable| Path::new(environment.variable(variable)?).real_path().ok();
     let repository = named("GIT_DIR")?;
     let top = named("GIT_WORK_TREE")?;
-    let is_its_own = dir.starts_with(&top)
+    let is_in_work_tree = dir.starts_with(&top)
         && !dir
             .ancestors()
             .take_while(|part| *part != top)
             .any(is_repository);
-    is_its_own.then(|| {
+    is_in_work_tree.then(|| {
         [
             "--git-dir".into(),
             repository.into(),
@@ -315,7 +322,7 @@ fn named_repository(dir: &Path, environment: &Environment) -> Option<[OsString; 
     })
 }
 
-/// Returns the paths in a list of names that are each ended by a NUL.
+/// Returns the paths in a list of NUL-terminated names.
 fn paths<'a>(dir: &'a Path, names: &'a [u8]) -> impl Iterator<Item = PathBuf> + 'a {
     let names = names
         .split(|byte| *byte == 0)

@@ -1,4 +1,4 @@
-//! The header of a run: what it is about to do.
+//! Builds a run's header, which describes what the run is about to do.
 
 use flotilla_messages::{BuildHeader, Forecast, Rounds, RunHeader};
 use flotilla_suites::{Description, Products, Repeats};
@@ -8,9 +8,9 @@ use flotilla_suites::{Description, Products, Repeats};
 pub struct HeaderParts {
     /// The version whose rules apply (`--report`, `--verbose`).
     pub rules: bool,
-    /// The numbers of tests by expected outcome (`--report`). Reads the source of each test.
+    /// The number of tests for each expected outcome (`--report`). Reads the source of each test.
     pub forecast: bool,
-    /// The expectations without effect (`--warn-unused`).
+    /// The expectations that have no effect (`--warn-unused`).
     pub unused: bool,
 }
 

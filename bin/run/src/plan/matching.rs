@@ -1,4 +1,4 @@
-//! Checks that TESTS name tests, and words the error if they do not.
+//! Checks that the TESTS arguments match tests, and builds a helpful error if they do not.
 
 use std::path::Path;
 
@@ -8,35 +8,35 @@ use flotilla_suites::{EngineError, OpenError, Products};
 use super::error::PlanError;
 use super::names::PrintedNames;
 use crate::request::{Request, Selection, SelectionSnapshot, Subject};
-use crate::tree::engines::NoGoogleTest;
-use crate::tree::left_out::{self, Lacking};
+use crate::tree::engines::NotGoogleTest;
+use crate::tree::omitted::{self, MissingData};
 
-/// Fails if one of TESTS or of `--exclude` names no test, or nothing is left to run.
+/// Fails if a TESTS or `--exclude` argument matches no test, or if nothing is left to run.
 pub(super) fn check(
     products: &Products,
     names: &mut PrintedNames,
-    lacking: &[Lacking],
+    without_data: &[MissingData],
     request: &Request,
 ) -> Result<(), PlanError> {
     let mut unmatched = products.unmatched();
     names.retain_unmatched(&mut unmatched, |entry| &entry.selector);
     let mut lines = Vec::new();
     for entry in &unmatched {
-        lines.push(left_out::no_test(entry));
+        lines.push(omitted::no_match_message(entry));
     }
-    let (not_excluded, idle) = products.idle_exclusions();
+    let (not_excluded, idle) = products.ineffective_exclusions();
     for entry in &not_excluded {
-        lines.push(format!("--exclude: {}", left_out::no_test(entry)));
+        lines.push(format!("--exclude: {}", omitted::no_match_message(entry)));
     }
     if !lines.is_empty() {
-        lines.extend(lacking.iter().map(|data| data.line.clone()));
+        lines.extend(without_data.iter().map(|data| data.line.clone()));
         return Err(PlanError::UnknownTests {
             message: lines.join("\nrunner: "),
             names: unmatched.into_iter().map(|entry| entry.selector).collect(),
         });
     }
 
-    if request.outputs.introduces_tests() {
+    if request.outputs.prints_header() {
         for text in idle {
             notice!(
                 "runner: warning: --exclude '{text}' has no effect: none of its tests is selected"
@@ -51,13 +51,14 @@ pub(super) fn check(
     }
 }
 
-/// Explains an error by what the tree does not know: the subcommands, and `--shell` and TESTS as they were typed.
+/// Improves an error with context that the tree does not have: the subcommands, and `--shell` and
+/// TESTS as the user typed them.
 pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
     let Request {
         subject, selection, ..
     } = request;
     if !error.unknown_names().is_empty()
-        && let Some(program) = NoGoogleTest::among(&selection.tests)
+        && let Some(program) = NotGoogleTest::among(&selection.tests)
     {
         return program.into();
     }
@@ -68,7 +69,7 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
             PlanError::LateSubcommand(name)
         }
         PlanError::Engine(EngineError::Unusable { path, suites, .. })
-            if is_unfound_name(&path, subject) =>
+            if is_missing_from_path(&path, subject) =>
         {
             PlanError::Engine(EngineError::Unusable {
                 path: subject.shell_name.clone().unwrap_or_default().into(),
@@ -86,7 +87,8 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
     }
 }
 
-/// Returns advice for TESTS of which `unknown` select nothing, if they look like a common mistake.
+/// Returns a hint if the `unknown` TESTS arguments, which select nothing, look like a common
+/// mistake.
 fn help_for_unknown(unknown: &[String], selection: &Selection) -> Option<String> {
     let word = unknown.first()?;
     if !selection.may_be_part || !word.chars().all(char::is_alphanumeric) {
@@ -99,21 +101,21 @@ fn help_for_unknown(unknown: &[String], selection: &Selection) -> Option<String>
             Some(format!("did you mean 'runner runs {first}'?"))
         }
         [_, _, ..] => Some(format!(
-            "only a single word selects by a part of the name; write '*{word}*'"
+            "a word matches part of a name only if it is the only argument; write '*{word}*'"
         )),
         _ => None,
     }
 }
 
-/// Whether `engine` stands for a name of `--shell` that PATH does not have.
-fn is_unfound_name(engine: &Path, subject: &Subject) -> bool {
+/// Whether `engine` comes from a bare `--shell` name that was not found in PATH.
+fn is_missing_from_path(engine: &Path, subject: &Subject) -> bool {
     let (Some(_), Some(shell)) = (&subject.shell_name, &subject.builds.shell) else {
         return false;
     };
     System::HOST.program(Path::new(shell)) == engine && !engine.exists()
 }
 
-/// Adds the lines of the list of tests that have the names which do not exist.
+/// Adds the `--test-list` lines that contain the unknown names to the error.
 pub(super) fn with_places(error: PlanError, snapshot: &SelectionSnapshot) -> PlanError {
     let Some(list) = &snapshot.list else {
         return error;

@@ -1,4 +1,4 @@
-//! Selects the tests of a request, and checks that they can run. No test runs here.
+//! Selects the tests for a request and checks that they can run, without running any.
 
 mod baseline;
 mod change;
@@ -10,9 +10,9 @@ mod header;
 mod matching;
 mod names;
 mod order;
-mod recall;
 mod rerun;
 mod setup;
+mod snapshot;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,19 +32,19 @@ use self::git::Git;
 pub use self::git::GitError;
 pub use self::header::{HeaderParts, header};
 pub use self::names::PrintedNames;
-use self::order::{OrderFacts, OrderedCases};
-pub use self::recall::recall;
+use self::order::{OrderInputs, OrderedCases};
 use self::rerun::SelectedCases;
 pub use self::setup::{Intent, TreeSetup};
+pub use self::snapshot::take_snapshot;
 use crate::history::History;
 use crate::request::{LastRun, Order, Outputs, Request, Selection, SelectionSnapshot};
 use crate::slots::wanted_slots;
-use crate::tree::{left_out, preparation};
+use crate::tree::{omitted, preparation};
 
-/// The number of seeds of which one is chosen for a random order: few enough that they are quickly typed.
+/// The number of possible seeds for a random order, kept small so that a seed is easy to type.
 const SHUFFLE_SEEDS: u32 = 1_000_000;
 
-/// The tests of a request, with the tree that has them.
+/// The tests selected by a request, and the tree that contains them.
 pub struct Plan {
     /// The root of the tree.
     pub root: ReadRoot,
@@ -52,36 +52,37 @@ pub struct Plan {
     pub options: Options,
     /// The opened trees, one for each build.
     pub products: Arc<Products>,
-    /// The tests to run. If they are only listed or inspected, these are all tests of `products`.
+    /// The tests to run. When only listing or inspecting, these are all the tests of `products`.
     pub cases: Arc<dyn Cases>,
-    /// TESTS, and the tests of the list.
+    /// TESTS plus the entries of `--test-list`.
     pub selectors: Vec<String>,
-    /// The variants to which these limit some tests.
+    /// The variants to which the selectors restrict some tests.
     pub names: PrintedNames,
-    /// What the history, git and the list have said.
+    /// The data read from the history, git and `--test-list`.
     pub snapshot: Arc<SelectionSnapshot>,
-    /// The tests of `--rerun-failed`, with the ids that they have in this tree.
+    /// The tests for `--rerun-failed`, with their ids in this tree.
     pub rerun: Option<LastRun>,
-    /// What only a run needs. It is empty for any other intent.
+    /// The parts that only a run needs. Empty for any other intent.
     pub(crate) for_run: ForRun,
 }
 
 /// The parts of a plan that only a run needs.
 #[derive(Default)]
 pub(crate) struct ForRun {
-    /// The history, unless none is kept.
+    /// The history, if one is kept.
     pub history: Option<History>,
     /// The build with which failures are compared.
     pub baseline: Option<Baseline>,
-    /// The directory for temporary files, without links.
+    /// The canonical path of the directory for temporary files.
     pub temp_dir: Option<PathBuf>,
-    /// The change by which tests are ordered; `None` unless likely failures come first.
+    /// The change used to order tests. `None` unless likely failures run first.
     change: Option<Change>,
 }
 
-/// Opens the tree and selects the tests. Each plan has its own seed, and sees the tree as it is now.
+/// Opens the tree and selects the tests. Each plan picks a new seed and sees the current state of
+/// the tree.
 ///
-/// Unless the request is silent, warnings about the tree and the selection go to standard error.
+/// Unless the request is silent, warnings about the tree and the selection are printed to stderr.
 ///
 /// # Errors
 /// [`PlanError`]
@@ -98,7 +99,7 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     }
     let mut setup = TreeSetup::for_tests(request, intent)?;
     setup.options.listings.end = deadline;
-    let snapshot = recall::take_snapshot_in(&setup, request)
+    let snapshot = snapshot::take_snapshot_in(&setup, request)
         .map_err(|error| matching::explained(error, request))?;
     if snapshot.rerun.as_ref().is_some_and(LastRun::is_empty) {
         return Err(PlanError::NothingToRerun);
@@ -107,7 +108,7 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
         .map_err(|error| matching::with_places(matching::explained(error, request), &snapshot))
 }
 
-/// Whether the file of `--write-expectations` would select tests if it were one of TESTS.
+/// Whether the `--write-expectations` path would select tests if it were a TESTS argument.
 fn names_tests(list: &Path, request: &Request) -> bool {
     if list
         .extension()
@@ -144,10 +145,10 @@ impl Plan {
                 .temp_dir
                 .clone_from(&for_run.temp_dir);
         }
-        let selectors = recall::selectors(&request.selection, &snapshot);
+        let selectors = snapshot::selectors(&request.selection, &snapshot);
         setup.options = with_selection(setup.options, &request.selection, &selectors, &snapshot);
         let products = open(&setup, request, &selectors)?;
-        // The history is read while the suites are listed.
+        // Open the history first, so that it loads while the suites are being listed.
         if intent == Intent::Run && !request.policy.no_history {
             for_run.history = History::open(&products, request);
         }
@@ -182,16 +183,17 @@ impl Plan {
         Ok(plan)
     }
 
-    /// Returns the files on which the run depends. That reads the source of each test.
+    /// Returns the files that the run depends on. Reads the source of every test.
     pub fn files(&self, request: &Request) -> RunFiles {
         RunFiles::from_tests(&self.root, &self.products, &*self.cases, request)
     }
 
-    /// Returns the tests in the order in which a run would start them; `None` if that is the order of the listing.
+    /// Returns the tests in the order in which a run would start them, or `None` if that is the
+    /// listing order.
     ///
     /// # Errors
-    /// The change that the request names cannot be read.
-    pub fn order_of_starts(&self, request: &Request) -> Result<Option<Vec<CaseId>>, PlanError> {
+    /// Fails if the change specified by the request cannot be read.
+    pub fn start_order(&self, request: &Request) -> Result<Option<Vec<CaseId>>, PlanError> {
         if keeps_order(request) || self.products.repeats().is_several() {
             return Ok(None);
         }
@@ -199,58 +201,61 @@ impl Plan {
         if !request.policy.no_history {
             history = History::open(&self.products, request);
         }
-        let facts = OrderFacts {
+        let facts = OrderInputs {
             known: history.as_ref().map(History::known),
             change: self.change(request)?,
             slots: wanted_slots(request.machines.jobs).get(),
-            is_hurried: false,
+            is_time_critical: false,
         };
         let ordered = OrderedCases::new(Arc::clone(&self.products), Arc::clone(&self.cases), facts);
         Ok(Some(ordered.entries().map(|entry| entry.id).collect()))
     }
 
-    /// Returns the tests of a run in the order of their starts, if it has this many slots on all machines.
+    /// Returns the tests in start order, for a run with this many slots across all machines.
     pub(crate) fn ordered_cases(&self, request: &Request, slots: usize) -> Arc<dyn Cases> {
         let cases = Arc::clone(&self.cases);
         if keeps_order(request) {
             return cases;
         }
-        let facts = OrderFacts {
+        let facts = OrderInputs {
             known: self.for_run.history.as_ref().map(History::known),
             change: self.for_run.change.clone(),
             slots,
-            is_hurried: true,
+            is_time_critical: true,
         };
         Arc::new(OrderedCases::new(Arc::clone(&self.products), cases, facts))
     }
 
-    /// Checks that TESTS name tests, and says what is left out.
+    /// Checks that the TESTS arguments match tests, and reports what is skipped.
     fn check_selection(&mut self, request: &Request, intent: Intent) -> Result<(), PlanError> {
         let products = &*self.products;
-        let lacking = left_out::lacking_data(products, &self.root, &request.subject);
-        matching::check(products, &mut self.names, &lacking, request)?;
-        let is_for_any = left_out::are_for_any_suite(products, &self.selectors);
-        // Other suites have some tests without their data, but test262 has none.
+        let without_data =
+            omitted::missing_data_of_selected(products, &self.root, &request.subject);
+        matching::check(products, &mut self.names, &without_data, request)?;
+        let is_for_any = omitted::select_across_suites(products, &self.selectors);
+        // Missing data is an error only for test262, because other suites still have some tests
+        // without theirs.
         if intent != Intent::List
             && !is_for_any
-            && let Some(data) = lacking.iter().find(|data| data.suite == TEST262)
+            && let Some(data) = without_data.iter().find(|data| data.suite == TEST262)
         {
             return Err(PlanError::NoData(data.line.clone()));
         }
-        if request.outputs.introduces_tests() {
-            left_out::warn_of_lacking(&lacking, is_for_any);
-            // A run says this in its header.
+        if request.outputs.prints_header() {
+            omitted::warn_of_missing_data(&without_data, is_for_any);
+            // A run prints this in its header instead.
             if intent == Intent::List
                 && let Some(word) = products.name_part()
             {
                 notice!("runner: {}", name_part(word));
             }
-            left_out::skipped_by_name(products);
+            omitted::skipped_by_name(products);
         }
         Ok(())
     }
 
-    /// Returns the tests to run: those in the named variants, and for a rerun only those that failed.
+    /// Returns the tests to run: those in the specified variants and, for a rerun, only those that
+    /// failed.
     fn runnable_cases(&self, request: &Request) -> Result<Arc<dyn Cases>, PlanError> {
         let mut cases = Arc::clone(&self.cases);
         if self.names.any() {
@@ -264,9 +269,9 @@ impl Plan {
             let is_whole =
                 self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
             let whole = is_whole.then_some(&*self.products);
-            let is_told = request.outputs.console.is_some();
-            cases =
-                rerun::only_last(cases, last, whole, is_told).ok_or(OpenError::NothingFailed)?;
+            let prints_notices = request.outputs.console.is_some();
+            cases = rerun::only_last(cases, last, whole, prints_notices)
+                .ok_or(OpenError::NothingFailed)?;
         }
         let wants_scores = !request.outputs.reports.conformance.is_empty();
         if wants_scores && self.products.scoring().is_none() {
@@ -279,20 +284,20 @@ impl Plan {
         Ok(cases)
     }
 
-    /// Returns the change by which tests are ordered; `None` unless likely failures come first.
+    /// Returns the change used to order tests, or `None` unless likely failures run first.
     fn change(&self, request: &Request) -> Result<Option<Change>, PlanError> {
         let Request {
             subject, policy, ..
         } = request;
         if policy.order != Order::Likely || policy.repeats.is_several() {
-            if policy.changes.is_some() && request.outputs.introduces_tests() {
+            if policy.changes.is_some() && request.outputs.prints_header() {
                 notice!(
                     "runner: warning: --changes has no effect: likely failures do not come first in this run"
                 );
             }
             return Ok(None);
         }
-        // The engine may be built in another repository than that of the tests.
+        // Prefer the engine's repository, which may differ from that of the tests.
         let root = &self.root;
         let descriptions = self.products.descriptions();
         let engine = descriptions
@@ -303,7 +308,7 @@ impl Plan {
             .and_then(repository_of)
             .or_else(|| repository_of(root));
         let git = Git::new(root, request);
-        let tests = left_out::test_root(subject);
+        let tests = omitted::test_root(subject);
         let change = match (&policy.changes, repository) {
             (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root), &tests)?,
             (None, Some(repository)) => Change::latest(git, repository, &tests),
@@ -333,8 +338,8 @@ fn with_selection(
     options.shard = selection.shard;
     options.filters.clone_from(&snapshot.filters);
     options.facts = Arc::clone(&snapshot.facts);
-    // The names of an earlier run's tests are known, so that no other suite is read.
-    options.recalled = snapshot
+    // Pass the names of the previous run's tests, so that no other suite has to be read.
+    options.previous_tests = snapshot
         .rerun
         .as_ref()
         .map(LastRun::names)
@@ -353,8 +358,8 @@ fn open(
         products = products
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }
-    if request.outputs.introduces_tests() {
-        left_out::before_run(&products, selectors, &request.typed);
+    if request.outputs.prints_header() {
+        omitted::print_tree_notices(&products, selectors, &request.typed);
     }
     Ok(Arc::new(products))
 }

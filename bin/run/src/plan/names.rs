@@ -1,4 +1,5 @@
-//! TESTS in the form in which reports print them, where `mjsunit/a (stress)` is the test in that variant alone.
+//! TESTS arguments in the form that reports print, where `mjsunit/a (stress)` selects the test in
+//! that variant only.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,17 +7,18 @@ use flotilla_messages::CaseId;
 use flotilla_messages::name::PrintedName;
 use flotilla_suites::Products;
 
-/// The variants to which TESTS limit some tests.
+/// The variants to which the TESTS arguments restrict some tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PrintedNames {
-    /// Variations ([`TestName::variation`](flotilla_messages::TestName::variation)) by `suite/name`.
+    /// Variations ([`TestName::variation`](flotilla_messages::TestName::variation)) by
+    /// `suite/name`.
     limits: BTreeMap<String, BTreeSet<String>>,
-    /// Tests whose own names look like printed ones that mean another test.
+    /// Tests whose real name is also the printed name of another test, which takes precedence.
     shadowed: BTreeSet<String>,
 }
 
 impl PrintedNames {
-    /// Reads TESTS.
+    /// Parses the TESTS arguments.
     pub fn new(tests: &[String]) -> Self {
         let mut limits: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for printed in tests.iter().filter_map(|text| PrintedName::parse(text)) {
@@ -25,7 +27,7 @@ impl PrintedNames {
                 .or_default()
                 .insert(printed.variation.to_owned());
         }
-        // A test that is also named without a variant runs in all.
+        // A test that is also specified without a variant runs in all variants.
         limits.retain(|path, _| !tests.contains(path));
         Self {
             limits,
@@ -33,15 +35,16 @@ impl PrintedNames {
         }
     }
 
-    /// Returns TESTS as the tree is asked for them. A test's own name may end in brackets, so each such text is tried as
-    /// it is as well.
+    /// Returns the selectors to pass to the tree for TESTS. A test's real name may end in
+    /// parentheses, so such an argument is tried both with and without them.
     pub fn selectors(tests: &[String]) -> Vec<String> {
         let printed = tests.iter().filter_map(|text| PrintedName::parse(text));
         let paths = printed.map(|printed| printed.written.to_owned());
         tests.iter().cloned().chain(paths).collect()
     }
 
-    /// Removes those of the unmatched selectors that another reading of the same text makes up for.
+    /// Removes the unmatched selectors for which the other interpretation of the same argument did
+    /// match.
     pub fn retain_unmatched<T>(&self, unmatched: &mut Vec<T>, text: impl Fn(&T) -> &str) {
         let texts: BTreeSet<String> = unmatched
             .iter()
@@ -55,7 +58,8 @@ impl PrintedNames {
         });
     }
 
-    /// True if the test is not limited to other variants. A test that is skipped in all variants has none.
+    /// Whether the test may run in this variation. The variation is empty for a test that is
+    /// skipped in all variants.
     pub fn allow(&self, path: &str, variation: &str) -> bool {
         if self.shadowed.contains(path) {
             return false;
@@ -67,7 +71,7 @@ impl PrintedNames {
                 .is_none_or(|limits| limits.contains(variation))
     }
 
-    /// True if this test of the tree is not limited to other variants.
+    /// Like [`Self::allow`], for a test of the tree.
     pub fn allow_id(&self, tree: &Products, id: CaseId) -> bool {
         !self.any()
             || tree
@@ -75,14 +79,15 @@ impl PrintedNames {
                 .is_none_or(|name| self.allow(&name.path(), &name.variation()))
     }
 
-    /// True if any test is limited to a variant.
+    /// Whether any test is restricted to a variant.
     pub fn any(&self) -> bool {
         !self.limits.is_empty()
     }
 
-    /// Reads each name as it is printed where that is possible: `mjsunit/a (stress)` is the test `mjsunit/a` in that
-    /// variant, and the test that is itself called `mjsunit/a (stress)` only if there is no such variant of another one.
-    /// Returns the first name whose test is in the tree, but does not run in that variant.
+    /// Interprets each name as a printed name where possible: `mjsunit/a (stress)` means the test
+    /// `mjsunit/a` in that variant, and only means a test literally called `mjsunit/a (stress)` if
+    /// there is no such variant. Returns the first name whose test exists but does not run in the
+    /// given variant.
     pub fn resolve(&mut self, tree: &Products) -> Option<String> {
         if !self.any() {
             return None;
@@ -98,7 +103,7 @@ impl PrintedNames {
         for (path, limits) in &self.limits {
             for limit in limits {
                 let name = format!("{path} ({limit})");
-                // A test that is skipped in all variants has none.
+                // The variation is empty for a test that is skipped in all variants.
                 let runs = |known: &BTreeSet<String>| known.contains(limit) || known.contains("");
                 let is_test = variations.contains_key(&name);
                 match variations.get(path).map(runs) {

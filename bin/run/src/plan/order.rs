@@ -1,8 +1,8 @@
 //! The order in which tests start: likely failures first, and then the longest.
 //!
-//! [`OrderedCases`] sorts the entries of a run and gives the likely failures a [`Priority`], which
-//! tells the scheduler to keep their order. Nothing is stored between runs but the history, and
-//! every entry stays: a wrong guess costs time until the first failure, never a verdict.
+//! [`OrderedCases`] sorts a run's entries and assigns a [`Priority`] to the likely failures, which
+//! makes the scheduler preserve their order. The history is the only state kept between runs, and
+//! no entry is ever dropped: a wrong guess delays the first failure, but never changes a verdict.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -20,57 +20,60 @@ use flotilla_suites::Products;
 use super::change::{Change, words};
 use crate::request::IdParts;
 
-/// How long the first test waits for the history.
+/// How long the first test may be delayed to wait for the history.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long the first test waits for the listing. Tests that are found later are sorted among
-/// themselves, while the others run.
+/// How long the first test may be delayed to wait for the listing. Tests that are discovered later
+/// are sorted separately while the others run.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
-/// The number of last failures that are looked up by name. Further ones wait for the listing, since each costs the
-/// reading of its source.
+/// The maximum number of previous failures to look up by name. Each lookup reads the test's source,
+/// so the rest wait for the listing.
 const MAX_FOUND_BY_NAME: usize = 1000;
-/// How long the texts of tests are read. Of the remaining tests, only the names count.
+/// The time budget for reading test sources. The remaining tests are scored by name only.
 const READING_TIMEOUT: Duration = Duration::from_millis(700);
 /// The number of bytes at the start of a test that are searched for words.
 const MAX_TEXT: usize = 40_000;
-/// One in this many tests may count as related to the change. Beyond that the guess is no better
-/// than chance, and the longest tests should get their turn.
+/// At most one in this many tests is treated as related to the change. Beyond that the guess is no
+/// better than chance, and the longest tests should start instead.
 const RELATED_ONE_IN: usize = 4;
-/// The length of a test without a history, as in the scheduler's table.
+/// The assumed duration of a test with no history, as in the scheduler's table.
 const UNKNOWN_LENGTH: Duration = Duration::from_millis(100);
-/// The length of such a test if it is marked SLOW.
+/// The assumed duration of a test with no history that is marked SLOW.
 const SLOW_LENGTH: Duration = Duration::from_secs(10);
-/// A long test should end within this share of the run's ideal time. The rest allows for errors in
-/// the estimates.
+/// A long test should finish within this fraction of the run's ideal duration. The remainder is a
+/// margin for estimation errors.
 const IDEAL_SHARE: f64 = 0.8;
 
-/// What decides the order.
-pub struct OrderFacts {
+/// The inputs that determine the order.
+pub struct OrderInputs {
     /// The results of earlier runs, if there is a history.
     pub known: Option<KnownResults>,
     /// The change, which may be empty; `None` for `--order longest`.
     pub change: Option<Change>,
-    /// The number of tests that are expected to run at a time, on all machines.
+    /// The number of tests that are expected to run concurrently across all machines.
     pub slots: usize,
-    /// Whether tests wait to start, so that no step may take long. A listing has time.
-    pub is_hurried: bool,
+    /// Whether tests are waiting to start, so that every step needs a short timeout. This is not
+    /// the case when tests are only listed.
+    pub is_time_critical: bool,
 }
 
-/// The tests of a run, in the order of their starts.
+/// A run's tests, in start order.
 pub struct OrderedCases {
     tree: Arc<Products>,
     cases: Arc<dyn Cases>,
-    facts: OrderFacts,
-    /// Whether entries are sorted at all. This and their order are decided only once, so that
-    /// whoever lists them again gets the same order.
+    facts: OrderInputs,
+    /// Whether the entries are sorted at all. This and the order itself are computed only once, so
+    /// that every iteration yields the same order.
     is_sorted: OnceLock<bool>,
-    /// The entries that failed when they last ran. They are found by their names, and start before the listing.
+    /// The entries that failed when they last ran. They are looked up by name, so they can start
+    /// before the listing finishes.
     failed: OnceLock<Vec<Entry>>,
-    /// Of the other entries, those that were found in time, and whether these are all.
+    /// The other entries that were discovered before the deadline, and whether those are all of
+    /// them.
     first: OnceLock<(Vec<Entry>, bool)>,
     rest: OnceLock<Vec<Entry>>,
 }
 
-/// An entry with what decides its place.
+/// An entry with the data that determines its position.
 #[derive(Clone, Copy, Debug)]
 struct Candidate {
     entry: Entry,
@@ -81,18 +84,18 @@ struct Candidate {
 
 /// The file of a test, which all its variants share.
 struct TestFile {
-    /// Any one of the entries that are made from the file.
+    /// Any of the entries generated from the file.
     id: CaseId,
     /// The test's name without its suite.
     name: String,
     is_changed: bool,
-    /// When the file was last written, in seconds since 1970.
+    /// The file's modification time, in seconds since the Unix epoch.
     written: Option<u64>,
 }
 
 impl OrderedCases {
     /// Orders `cases`, which are some or all of the tests of `tree`.
-    pub fn new(tree: Arc<Products>, cases: Arc<dyn Cases>, facts: OrderFacts) -> Self {
+    pub fn new(tree: Arc<Products>, cases: Arc<dyn Cases>, facts: OrderInputs) -> Self {
         Self {
             tree,
             cases,
@@ -104,25 +107,26 @@ impl OrderedCases {
         }
     }
 
-    /// Whether any order is better than that in which the tests are found.
-    fn knows_anything(&self) -> bool {
-        let OrderFacts { known, change, .. } = &self.facts;
+    /// Whether there is any information to improve on the discovery order.
+    fn has_ordering_data(&self) -> bool {
+        let OrderInputs { known, change, .. } = &self.facts;
         let timeout = self.limit(HISTORY_TIMEOUT);
         let has_history = |known: &KnownResults| known.wait(timeout) && !known.is_empty();
         known.as_ref().is_some_and(has_history)
             || change.as_ref().is_some_and(|change| !change.is_empty())
     }
 
-    /// Returns the time for a step that may take `in_a_run`.
+    /// Returns the timeout for a step: `in_a_run` if tests are waiting, and otherwise an hour.
     fn limit(&self, in_a_run: Duration) -> Duration {
-        if self.facts.is_hurried {
+        if self.facts.is_time_critical {
             in_a_run
         } else {
             Duration::from_secs(3600)
         }
     }
 
-    /// Returns the entries that failed when they last ran, or the first of many, if likely failures come first.
+    /// Returns the entries that failed when they last ran (up to a limit), if likely failures run
+    /// first.
     fn failed(&self) -> &[Entry] {
         self.failed.get_or_init(|| {
             let (Some(known), Some(_)) = (&self.facts.known, &self.facts.change) else {
@@ -136,14 +140,14 @@ impl OrderedCases {
         })
     }
 
-    /// Lists all entries but those of [`Self::failed`].
+    /// Lists all entries except those in [`Self::failed`].
     fn others(&self) -> impl Iterator<Item = Entry> {
         let failed: HashSet<CaseId> = self.failed().iter().map(|entry| entry.id).collect();
         let all = self.cases.entries();
         all.filter(move |entry| !failed.contains(&entry.id))
     }
 
-    /// Returns [`Self::others`] in the order of their starts.
+    /// Returns [`Self::others`] in start order.
     fn sorted_others(&self) -> impl Iterator<Item = &Entry> {
         let (first, is_all) = self.first.get_or_init(|| self.find_first());
         let find_rest = || self.sorted(self.others().skip(first.len()).collect());
@@ -157,7 +161,8 @@ impl OrderedCases {
         last.is_some_and(|last| last.has_failed)
     }
 
-    /// Returns the entries that are found in time, and whether these are all.
+    /// Returns the entries that are discovered before the deadline, and whether those are all of
+    /// them.
     fn find_first(&self) -> (Vec<Entry>, bool) {
         let deadline = Instant::now() + self.limit(LISTING_TIMEOUT);
         let mut found = Vec::new();
@@ -194,9 +199,9 @@ impl OrderedCases {
         arrange(candidates, self.facts.slots)
     }
 
-    /// Gives the likely failures their priorities and scores.
+    /// Assigns priorities and scores to the likely failures.
     fn find_likely(&self, candidates: &mut [Candidate], change: &Change) {
-        // The variants of a test are listed together.
+        // The variants of a test are consecutive, so comparing with the last file is enough.
         let mut files: Vec<TestFile> = Vec::new();
         let mut file_of = Vec::new();
         for Candidate { entry, .. } in &*candidates {
@@ -207,13 +212,14 @@ impl OrderedCases {
                     id: entry.id,
                     name,
                     is_changed: path.as_ref().is_some_and(|path| change.has_file(path)),
-                    written: path.as_deref().and_then(time_of_writing),
+                    written: path.as_deref().and_then(modified_time),
                 });
             }
             file_of.push(files.len() - 1);
         }
         let scores = self.scores(&files, change);
-        // If the history lacks most tests, as after a run of a few, that does not make them new.
+        // If most tests are missing from the history, as after a run of only a few, they are not
+        // really new.
         let unknown = candidates
             .iter()
             .filter(|candidate| self.last_result(&candidate.entry).is_none());
@@ -231,7 +237,7 @@ impl OrderedCases {
         self.facts.known.as_ref()?.last(entry.history_key)
     }
 
-    /// Returns what the history and the list of changed files say about a test.
+    /// Returns a test's priority according to the history and the list of changed files.
     fn priority(&self, entry: &Entry, file: &TestFile, may_be_new: bool) -> Option<Priority> {
         match self.last_result(entry) {
             Some(last) if last.has_failed => Some(Priority::Failed),
@@ -262,8 +268,8 @@ impl OrderedCases {
 
 impl Cases for OrderedCases {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        // Tests that run several times keep their rounds, of which there may be no end.
-        let is_sorted = || !self.tree.repeats().is_several() && self.knows_anything();
+        // Repeated tests keep their round order, because the rounds may be endless.
+        let is_sorted = || !self.tree.repeats().is_several() && self.has_ordering_data();
         if !self.is_sorted.get_or_init(is_sorted) {
             return self.cases.entries();
         }
@@ -273,7 +279,8 @@ impl Cases for OrderedCases {
 
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
         let mut case = self.cases.case(id)?;
-        // The history takes no warm result, so only a cold one can clear a failure there.
+        // Warm results are not stored in the history, so only a cold run can clear a recorded
+        // failure.
         if case.warm.is_some() && self.has_failed(history_key(&case.id)) {
             case.warm = None;
         }
@@ -297,16 +304,17 @@ impl Cases for OrderedCases {
     }
 }
 
-fn time_of_writing(file: &Path) -> Option<u64> {
+fn modified_time(file: &Path) -> Option<u64> {
     let written = file.metadata().ok()?.modified().ok()?;
     Some(written.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
-/// Sorts tests into the order of their starts.
+/// Sorts tests into start order.
 ///
-/// Likely failures are mostly short, so the longest tests would start late and make the run longer.
-/// To prevent that, the function follows the work that starts before them, and moves each long test
-/// up to the last place from which it still ends in time. One slot always stays free of them.
+/// Likely failures are mostly short, so the longest tests would start late and lengthen the run. To
+/// prevent that, this function adds up the work that starts before them, and moves each long test
+/// forward to the last position from which it still finishes in time. At least one slot is always
+/// kept free of such tests.
 fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
     candidates.sort_by_key(
         |Candidate {
@@ -319,7 +327,7 @@ fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
                 Some(Priority::New | Priority::Edited) => 1,
                 _ => 2,
             };
-            // The bits of a float that is not negative are in the order of its values.
+            // Non-negative floats sort in the same order as their bit patterns.
             (
                 class,
                 !is_constrained(entry),
@@ -340,11 +348,11 @@ fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
     let mut is_placed = vec![false; candidates.len()];
     let mut elapsed = 0.0;
     for (index, candidate) in candidates.iter().enumerate() {
-        let may_be_passed = candidate
+        let may_be_overtaken = candidate
             .entry
             .priority
             .is_some_and(|priority| priority != Priority::Failed);
-        while may_be_passed
+        while may_be_overtaken
             && let Some(&long) = longest.front()
             && elapsed + candidates[long].length.as_secs_f64() > IDEAL_SHARE * ideal_time
         {
@@ -367,17 +375,18 @@ fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
     order
 }
 
-/// Whether only few such tests run at a time. The scheduler starts them as soon as it can.
+/// Whether the test has a concurrency limit, because it is heavy, serial or in a group. The
+/// scheduler starts such tests as early as it can.
 fn is_constrained(entry: &Entry) -> bool {
     entry.heavy || entry.serial || entry.group.is_some()
 }
 
-/// Scores tests by the words that they share with a change, as search engines do (BM25 without
-/// term frequencies): a word counts more the fewer tests have it, and less in a longer test.
+/// Scores tests by the words that they share with a change, as search engines do (BM25 without term
+/// frequencies): a word weighs more the fewer tests contain it, and less in a longer test.
 struct WordSearch<'a> {
-    /// For each word of the change, its weight and the numbers of the tests that have it.
+    /// For each word in the change, its weight and the indices of the tests that contain it.
     words: HashMap<&'a [u8], (f32, Vec<usize>)>,
-    /// The number of words in each test; `None` if its text was not read.
+    /// The number of words in each test, or `None` if its source was not read.
     lengths: Vec<Option<usize>>,
 }
 
@@ -396,16 +405,16 @@ impl<'a> WordSearch<'a> {
     fn add(&mut self, name: &str, text: Option<&[u8]>) {
         let test = self.lengths.len();
         let start = text.map_or(&[][..], |text| &text[..text.len().min(MAX_TEXT)]);
-        // Comments are mostly the licence, but V8's flags say much about a test.
+        // Skip comments, which are mostly licence text, except for V8's `// Flags` lines.
         let is_code = |line: &&[u8]| !line.starts_with(b"//") || line.starts_with(b"// Flags");
         let code = start.split(|byte| *byte == b'\n').filter(is_code);
         let mut length = 0;
-        let mut small = Vec::new();
+        let mut lowercase = Vec::new();
         for word in code.chain([name.as_bytes()]).flat_map(words) {
             length += 1;
-            small.clear();
-            small.extend(word.iter().map(u8::to_ascii_lowercase));
-            if let Some((_, tests)) = self.words.get_mut(&small[..])
+            lowercase.clear();
+            lowercase.extend(word.iter().map(u8::to_ascii_lowercase));
+            if let Some((_, tests)) = self.words.get_mut(&lowercase[..])
                 && tests.last() != Some(&test)
             {
                 tests.push(test);
@@ -418,7 +427,8 @@ impl<'a> WordSearch<'a> {
     fn scores(self) -> Vec<f32> {
         let count = self.lengths.len();
         let mut scores = vec![0.0; count];
-        // Sums of floats depend on their order, which must not differ between runs.
+        // Floating-point sums depend on the order of addition, so sort to get the same scores in
+        // every run.
         let mut words = Vec::from_iter(self.words);
         words.sort_by_key(|(word, _)| *word);
         for (_, (weight, tests)) in words {
@@ -452,7 +462,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the numbers of tests with these priorities and seconds, in the order of their starts.
+    /// Returns the numbers of tests with these priorities and seconds, in the order of their
+    /// starts.
     fn order(tests: &[(Option<Priority>, u64)], slots: usize) -> Vec<u64> {
         let candidate = |(number, &(priority, seconds))| Candidate {
             entry: Entry {

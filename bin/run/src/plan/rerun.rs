@@ -15,11 +15,11 @@ use flotilla_suites::Products;
 use super::error::PlanError;
 use crate::request::{IdParts, LastRun};
 
-/// Some of a run's tests.
+/// A subset of a run's tests.
 pub struct SelectedCases {
     /// All tests.
     pub cases: Arc<dyn Cases>,
-    /// Tells which of them run.
+    /// The predicate that selects the tests to run.
     pub runs: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
 }
 
@@ -55,17 +55,18 @@ impl Cases for SelectedCases {
     }
 }
 
-/// Returns those of these tests that failed, were flaky or did not run the last time, and says how many there are if
-/// it `is_told`; `None` if there are none. If the cases are all tests of a tree (`whole`), failed tests that are not among them are named.
+/// Returns the `cases` that failed, were flaky or did not run last time, or `None` if there are
+/// none. With `prints_notices`, prints how many there are. If `cases` are all the tests of a tree
+/// (`whole`), also warns about failed tests that are not among them.
 pub fn only_last(
     cases: Arc<dyn Cases>,
     last: &LastRun,
     whole: Option<&Products>,
-    is_told: bool,
+    prints_notices: bool,
 ) -> Option<Arc<dyn Cases>> {
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
-    if is_told && let Some(tree) = whole {
+    if prints_notices && let Some(tree) = whole {
         warn_of_missing(
             last.failed
                 .iter()
@@ -82,7 +83,7 @@ pub fn only_last(
         "last time"
     };
     let line = rerunning(count(&last.failed), count(&last.unrun), when)?;
-    if is_told {
+    if prints_notices {
         Console::monochrome().line(&line);
     }
     let keys = last.keys();
@@ -93,7 +94,7 @@ pub fn only_last(
     }))
 }
 
-/// Says why these failed tests do not run again.
+/// Prints why these failed tests are not rerun.
 fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
     if missing.is_empty() {
         return;
@@ -124,15 +125,16 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
         .join(",");
     for name in unselected {
         notice!(
-            "runner: warning: {} ({}) failed last time, but its variant is not selected: add --variants {all}",
+            "runner: warning: {} ({}) failed last time, but its variant is not selected\nhelp: add --variants {all}",
             name.path,
             name.variation()
         );
     }
 }
 
-/// Gives the tests of a recorded run the ids that they have in this tree: an id depends on which variants are selected.
-/// Those of the history stay as they are, since only a result under the same id clears a failure there.
+/// Translates the ids from a recorded run to the ids in this tree, since an id depends on which
+/// variants are selected. Ids from the history are left unchanged, because only a result with the
+/// same id clears a failure there.
 pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
     if !last.is_recorded {
         return last.clone();
@@ -150,7 +152,7 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
             .or_else(|| by_name.get(&IdParts::new(id)))
             .map_or_else(|| id.clone(), |id| (*id).clone())
     };
-    let was_under_way = |id: &&String| {
+    let was_in_flight = |id: &&String| {
         let name = IdParts::new(id);
         last.unfinished
             .contains(&(name.path.to_owned(), name.plain_variant()))
@@ -159,7 +161,7 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
     let unrun: BTreeSet<String> = last
         .unrun
         .iter()
-        .chain(ids.iter().filter(was_under_way))
+        .chain(ids.iter().filter(was_in_flight))
         .map(current)
         .collect();
     LastRun {
@@ -173,33 +175,35 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
 /// Returns the tests that failed, were flaky or did not run in a recorded run.
 ///
 /// # Errors
-/// The log cannot be read, the run is still running, or it would wrongly seem to have left nothing to do.
+/// Fails if the log cannot be read, if the run is still in progress, or if the log would wrongly
+/// suggest that there is nothing to rerun.
 pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
     let cases = reader.cases();
-    // Tests that ran several times have one identity.
+    // Sets, because all rounds of a repeated test share one id.
     let mut failed = BTreeSet::new();
     let mut unrun = BTreeSet::new();
-    let mut names_all = false;
-    let mut under_way = BTreeSet::new();
+    let mut lists_all_unrun = false;
+    let mut in_flight = BTreeSet::new();
     for event in reader.by_ref() {
         match event?.kind {
             EventKind::Placed(placement) => {
-                under_way.insert(placement.test);
+                in_flight.insert(placement.test);
             }
             EventKind::Started { test, .. } => {
-                under_way.insert(test);
+                in_flight.insert(test);
             }
             EventKind::Finished(report) | EventKind::Rerun(report) => {
-                under_way.remove(&report.test);
+                in_flight.remove(&report.test);
                 if !report.as_expected || report.flaky() {
                     failed.insert(report.id);
                 }
             }
             EventKind::RunFinished(end) => {
-                // The last lines give ids to the tests that did not run. What remains is known only by name.
-                under_way.retain(|test| cases.stable_id(*test).is_none());
+                // The log's last lines provide ids for the tests that did not run. The rest are
+                // known only by name.
+                in_flight.retain(|test| cases.stable_id(*test).is_none());
                 unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
-                names_all =
+                lists_all_unrun =
                     end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
             }
             _ => {}
@@ -207,7 +211,7 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
     }
     reader.check_ended()?;
     reader.check_valid()?;
-    let unfinished = under_way
+    let unfinished = in_flight
         .into_iter()
         .map(|test| cases.name(test))
         .map(|name| (name.path(), name.variant));
@@ -217,19 +221,20 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
         unfinished: unfinished.collect(),
         is_recorded: true,
     };
-    if !names_all {
+    if !lists_all_unrun {
         if last.is_empty() {
             return Err(PlanError::UnknownRest(reader.name()));
         }
         notice!(
-            "runner: warning: {} ended early, and does not name all tests that did not run",
+            "runner: warning: {} ended early, and does not list all tests that did not run",
             reader.name()
         );
     }
     Ok(last)
 }
 
-/// Says what `--rerun-failed` runs; `None` if that is nothing. `when` names the earlier run, such as "last time".
+/// Describes what `--rerun-failed` will run, or returns `None` if that is nothing. `when` refers to
+/// the earlier run, such as "last time".
 fn rerunning(failed: usize, unrun: usize, when: &str) -> Option<String> {
     let again = match (failed, unrun) {
         (0, 0) => return None,

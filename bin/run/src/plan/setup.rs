@@ -16,25 +16,25 @@ use crate::request::{BUILTIN, Environment, Order, Request, SANITIZER_OPTIONS};
 use crate::tree::builds::{self, Choice};
 use crate::tree::{environment, preparation};
 
-/// The percentage of warm results that run again in a process of their own, by default.
+/// The default percentage of warm results that are verified by a rerun in a fresh process.
 const CHECKED_PERCENT: f64 = 1.0;
 
-/// What is done with the selected tests.
+/// What the caller will do with the selected tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
-    /// They run.
+    /// Run the tests.
     Run,
-    /// They are selected and checked as for a run, but nothing is prepared for one.
+    /// Select and check the tests as for a run, without preparing to run them.
     Check,
-    /// None runs, but the machines are asked whether they could run them.
+    /// Check whether the machines could run the tests, without running any.
     Inspect,
-    /// They are only shown, so they need no engine.
+    /// Only list the tests, which requires no engine.
     List,
 }
 
-/// A tree that is ready to be opened. Its options name no tests yet.
+/// A tree that is ready to be opened. Its options do not select any tests yet.
 pub struct TreeSetup {
-    /// The root.
+    /// The root of the tree.
     pub root: ReadRoot,
     /// The options that all builds share.
     pub options: Options,
@@ -43,10 +43,11 @@ pub struct TreeSetup {
 }
 
 impl TreeSetup {
-    /// Prepares to look at the builds and the names of tests. No command that lists tests can run.
+    /// Creates a setup for inspecting builds and test names. It cannot run commands that list
+    /// tests.
     ///
     /// # Errors
-    /// The builds cannot be chosen.
+    /// Fails if the builds cannot be selected.
     pub fn new(request: &Request) -> Result<Self, PlanError> {
         let root = request.root();
         Ok(Self {
@@ -56,10 +57,10 @@ impl TreeSetup {
         })
     }
 
-    /// Prepares to make the commands of tests.
+    /// Creates a setup that can also build test commands.
     ///
     /// # Errors
-    /// As for [`Self::new`], or the machine lacks what an option needs.
+    /// Fails like [`Self::new`], or if an option requires something that this machine lacks.
     pub fn for_tests(request: &Request, intent: Intent) -> Result<Self, PlanError> {
         let Request {
             subject,
@@ -97,7 +98,7 @@ impl TreeSetup {
         Ok(descriptions)
     }
 
-    /// Returns the file of the history, if there is a place for one.
+    /// Returns the path of the history file, if there is somewhere to store one.
     ///
     /// # Errors
     /// A build cannot be read.
@@ -108,7 +109,7 @@ impl TreeSetup {
     /// Opens the tree for each build. Their suites are listed in the background.
     ///
     /// # Errors
-    /// The tree cannot be opened for one of them.
+    /// Fails if the tree cannot be opened for one of the builds.
     pub fn open(&self, repeats: Repeats) -> Result<Products, PlanError> {
         let mut trees = Vec::new();
         for choice in &self.choices {
@@ -158,7 +159,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
             Some(BUILTIN) => Shell::Builtin,
             Some(path) => Shell::Path(path.into()),
         },
-        may_be_part: selection.may_be_part,
+        allow_substring: selection.may_be_part,
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout,
@@ -172,7 +173,8 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
 }
 
 fn warming(request: &Request) -> Option<Warming> {
-    // A cold rerun would hide the rare failure that such a run looks for.
+    // Disable warm mode, because its cold reruns would hide the rare failure that this run is
+    // looking for.
     if request.policy.hunts_flaky_tests {
         return None;
     }
@@ -189,7 +191,8 @@ fn warming(request: &Request) -> Option<Warming> {
     Some(warming)
 }
 
-/// Returns the variables that suites look at: the options of sanitizers, LANG, and ASAN for older versions of Node.js.
+/// Returns the environment variables that suites read: the sanitizer options, LANG, and ASAN for
+/// older versions of Node.js.
 fn text_variables(environment: &Environment) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
     for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "ASAN"]) {

@@ -1,4 +1,4 @@
-//! Writes a request as options again: for the commands that people paste, and for the record.
+//! Converts a request back to command-line options, for suggested commands and for the run record.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -6,7 +6,7 @@ use std::num::NonZeroU64;
 use std::path::Path;
 
 use flotilla_messages::{System, shell_words};
-use flotilla_options::{Values, keys, option_words, shortened, words_of};
+use flotilla_options::{Values, args_for_option, keys, long_option_args, shortened};
 use flotilla_report::Rerun;
 use flotilla_report::format::command_line;
 use flotilla_report::record::{RequestForm, RunRef};
@@ -15,15 +15,15 @@ use flotilla_suites::{SelectOptions, SuiteOptions};
 
 use super::{Builds, Invocation, MAX_FAILURES, Request};
 
-/// The maximum length of the TESTS that a command repeats, in bytes. Without them, it also runs tests that failed in
-/// earlier runs.
+/// The maximum total length, in bytes, of the TESTS arguments that a suggested command repeats.
+/// Longer arguments are omitted, so the command may also run tests that failed in earlier runs.
 const MAX_TESTS_LEN: usize = 4000;
 
-/// The start of the variables that are settings.
+/// The prefix of the environment variables that provide settings.
 const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
-/// The options that decide where the records of a tree are.
-const RECORD_PLACE: [&str; 7] = [
+/// The options that determine where a tree's records are stored.
+const RECORD_LOCATION_OPTIONS: [&str; 7] = [
     "test-root",
     "outdir",
     "arch",
@@ -33,17 +33,17 @@ const RECORD_PLACE: [&str; 7] = [
     "buildbot",
 ];
 
-/// The settings that stand for values of another one.
+/// The settings that are shorthands for values of another setting.
 const SHORTHANDS: [&str; 2] = ["no-variants", "exhaustive-variants"];
 
 impl Request {
-    /// Returns the command that runs the failed tests again, in the current directory.
+    /// Returns the command that reruns the failed tests from the current directory.
     pub fn rerun_command(&self) -> Rerun {
         let here = self.environment.here.as_deref();
         let mut start = vec![self.typed_program()];
-        start.extend(self.selection.words_of_names());
-        start.extend(self.root_words(self.subject.is_root_named));
-        start.extend(self.deciding_words(here));
+        start.extend(self.selection.selection_args());
+        start.extend(self.root_args(self.subject.is_root_named));
+        start.extend(self.result_affecting_args(here));
         let machines = self.given(|request| Values::of(&request.machines));
         start.extend(
             machines
@@ -54,22 +54,26 @@ impl Request {
         if !self.machines.no_network {
             start.extend(Values::of(&self.machines.executors).words(here));
         }
-        // The history has the excused tests as failures, so the command would stay red without their excuse.
+        // The history records tolerated failures as failures, so the command would keep failing
+        // without these options.
         if let Some(baseline) = self
             .policy
             .baseline
             .as_ref()
             .filter(|baseline| baseline.tolerates_failures)
         {
-            start.extend(option_words("baseline", Some(baseline.path.clone().into())));
-            start.extend(option_words("baseline-ok", None));
+            start.extend(long_option_args(
+                "baseline",
+                Some(baseline.path.clone().into()),
+            ));
+            start.extend(long_option_args("baseline-ok", None));
         }
 
         let tests = &self.selection.tests;
         let is_exact = can_be_pasted(tests);
-        let end = rerun_words(if is_exact { tests } else { &[] });
+        let end = rerun_args(if is_exact { tests } else { &[] });
 
-        let unlimited = option_words("max-fail", Some("0".into()));
+        let unlimited = long_option_args("max-fail", Some("0".into()));
         let limit = self
             .configured
             .as_ref()
@@ -83,8 +87,9 @@ impl Request {
         }
     }
 
-    /// Returns the command that runs the same tests and updates the list of known failures. Returns `None` if the run has
-    /// no such list, or if no short command selects exactly these tests: one that ran more could record new failures.
+    /// Returns the command that runs the same tests and updates the list of known failures. Returns
+    /// `None` if the run has no such list, or if no short command selects exactly these tests: one
+    /// that ran more could record new failures.
     pub fn update_command(&self) -> Option<String> {
         let mut lists = self.subject.suites.expectations.iter();
         lists.find(|list| may_be_plain_list(list))?;
@@ -93,66 +98,69 @@ impl Request {
         if is_partial || !can_be_pasted(&selection.tests) {
             return None;
         }
-        let mut words = selection.words_of_names();
-        words.extend(test_words(&selection.tests));
-        words.push("--write-expectations".into());
-        Some(format!(
-            "{} {}",
-            self.test_command(&[]),
-            command_line(words)
-        ))
+        let mut args = selection.selection_args();
+        args.extend(test_args(&selection.tests));
+        args.push("--write-expectations".into());
+        Some(format!("{} {}", self.test_command(&[]), command_line(args)))
     }
 
-    /// Returns the command that opens the page of the last run, in the current directory.
+    /// Returns the command that opens the last run's HTML page from the current directory.
     fn page_command(&self) -> String {
         let here = self.environment.here.as_deref();
-        let mut words = vec![self.typed_program()];
-        words.extend(["runs", "report"].map(OsString::from));
-        // The sandbox has no browser.
+        let mut args = vec![self.typed_program()];
+        args.extend(["runs", "report"].map(OsString::from));
+        // Omit `--open` in the sandbox, which has no browser.
         if !self.subject.sandbox {
-            words.push("--open".into());
+            args.push("--open".into());
         }
-        // A directory that is a tree only by these options is not found without them.
+        // If the directory is only recognised as a tree because of these options, the suggested
+        // command needs `--root` to find it.
         let suites = self.given_among(&["test262", "wpt", "gtest"], here);
-        words.extend(self.root_words(self.subject.is_root_named || !suites.is_empty()));
-        words.extend(self.source_words());
-        words.extend(self.given_among(&RECORD_PLACE, here));
-        words.extend(self.boundary_words(&["inputs"], here));
-        self.command(&words)
+        args.extend(self.root_args(self.subject.is_root_named || !suites.is_empty()));
+        args.extend(self.source_args());
+        args.extend(self.given_among(&RECORD_LOCATION_OPTIONS, here));
+        args.extend(self.sandbox_args(&["inputs"], here));
+        self.command(&args)
     }
 
-    /// Returns `--root` as a command in the current directory has it; nothing unless it `is_needed`.
-    fn root_words(&self, is_needed: bool) -> Vec<OsString> {
+    /// Returns the `--root` option for a command in the current directory, or nothing unless
+    /// `is_needed`.
+    fn root_args(&self, is_needed: bool) -> Vec<OsString> {
         if !is_needed {
             return Vec::new();
         }
         let root = shortened(&self.subject.root, self.environment.here.as_deref());
-        option_words("root", Some(root.into()))
+        long_option_args("root", Some(root.into()))
     }
 
-    /// Returns the command that does something with tests, in the current directory. `last_words` say what.
-    pub fn test_command(&self, last_words: &[&str]) -> String {
-        let mut words = vec![self.typed_program()];
-        words.extend(self.root_words(self.subject.is_root_named));
+    /// Returns a command for the current directory that uses the same test settings, followed by
+    /// `last_args`.
+    pub fn test_command(&self, last_args: &[&str]) -> String {
+        let mut args = vec![self.typed_program()];
+        args.extend(self.root_args(self.subject.is_root_named));
         let here = self.environment.here.as_deref();
-        words.extend(self.deciding_words(here));
-        words.extend(self.boundary_words(&["inputs", "env"], here));
-        words.extend(last_words.iter().map(OsString::from));
-        self.command(&words)
+        args.extend(self.result_affecting_args(here));
+        args.extend(self.sandbox_args(&["inputs", "env"], here));
+        args.extend(last_args.iter().map(OsString::from));
+        self.command(&args)
     }
 
-    /// Returns the words that run tests in the same way from any directory. The names of the tests are to follow.
-    pub fn again_words(&self, program: &Path) -> Vec<OsString> {
-        let mut words = vec![program.into()];
-        words.extend(option_words("root", Some(self.subject.root.clone().into())));
-        words.extend(self.deciding_words(None));
-        words.extend(self.boundary_words(&["inputs", "env"], None));
-        words
+    /// Returns the command line that runs tests with the same settings from any directory. The
+    /// caller appends the test names.
+    pub fn reproduce_args(&self, program: &Path) -> Vec<OsString> {
+        let mut args = vec![program.into()];
+        args.extend(long_option_args(
+            "root",
+            Some(self.subject.root.clone().into()),
+        ));
+        args.extend(self.result_affecting_args(None));
+        args.extend(self.sandbox_args(&["inputs", "env"], None));
+        args
     }
 
-    /// Returns the variables that give settings on which results depend. A command needs them, since they may have been
-    /// set for this one process only.
-    pub fn deciding_variables(&self) -> BTreeMap<String, String> {
+    /// Returns the environment variables for settings that affect results. A suggested command must
+    /// include them, because they may have been set for this process only.
+    pub fn result_affecting_variables(&self) -> BTreeMap<String, String> {
         let keys = [
             keys::<Builds>(),
             keys::<SuiteOptions>(),
@@ -173,9 +181,10 @@ impl Request {
         variables
     }
 
-    /// Returns what the record keeps of the request. `tests` are TESTS with those of the list.
+    /// Returns the part of the request that is stored in the run record. `tests` is TESTS plus the
+    /// entries of `--test-list`.
     pub fn form(&self, tests: &[String]) -> RequestForm {
-        let [given, selection, invocation] = self.deciding_values().map(Values::by_key);
+        let [given, selection, invocation] = self.result_affecting_values().map(Values::by_key);
         let mut subject = self.subject.sources();
         subject.extend(given);
         RequestForm {
@@ -189,8 +198,9 @@ impl Request {
         }
     }
 
-    /// Returns the options of the subject, the selection and the invocation that the settings do not give anyway.
-    fn deciding_values(&self) -> [Values; 3] {
+    /// Returns the subject, selection and invocation options that differ from the configured
+    /// settings.
+    fn result_affecting_values(&self) -> [Values; 3] {
         [
             self.given(|request| request.subject.values()),
             self.given(|request| Values::of(&request.selection.options)),
@@ -198,32 +208,34 @@ impl Request {
         ]
     }
 
-    /// Returns the options that decide the result of a named test, apart from the root.
-    fn deciding_words(&self, here: Option<&Path>) -> Vec<OsString> {
-        let mut words = self.source_words();
-        for values in self.deciding_values() {
-            words.extend(values.words(here));
+    /// Returns the options, other than the root, that determine the result of a given test.
+    fn result_affecting_args(&self, here: Option<&Path>) -> Vec<OsString> {
+        let mut args = self.source_args();
+        for values in self.result_affecting_values() {
+            args.extend(values.words(here));
         }
-        words
+        args
     }
 
-    fn source_words(&self) -> Vec<OsString> {
+    fn source_args(&self) -> Vec<OsString> {
         let sources = self.subject.sources();
         sources
             .iter()
-            .flat_map(|(key, value)| words_of(key, value, None))
+            .flat_map(|(key, value)| args_for_option(key, value, None))
             .collect()
     }
 
-    /// Returns these options of other machines if they also decide what the sandbox contains.
-    fn boundary_words(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
+    /// Returns these machine options if the run is sandboxed, since they then also determine what
+    /// the sandbox contains.
+    fn sandbox_args(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
         if !self.subject.sandbox {
             return Vec::new();
         }
         self.given_among(keys, here)
     }
 
-    /// Returns those of these options of the subject and the machines that the settings do not give anyway.
+    /// Returns the subject and machine options among `keys` that differ from the configured
+    /// settings.
     fn given_among(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
         let given =
             self.given(|request| request.subject.values().and(Values::of(&request.machines)));
@@ -232,7 +244,7 @@ impl Request {
             .words(here)
     }
 
-    /// Returns those of the `values` of this request that the settings do not give anyway.
+    /// Returns this request's `values` that differ from the configured settings.
     fn given(&self, values: fn(&Self) -> Values) -> Values {
         match &self.configured {
             Some(configured) => values(self).beyond(&values(configured)),
@@ -245,40 +257,41 @@ impl Request {
         typed.cloned().unwrap_or_else(|| "runner".into())
     }
 
-    fn command(&self, words: &[OsString]) -> String {
-        let command = shell_words::command(System::HOST, &self.deciding_variables(), &[], words);
+    fn command(&self, args: &[OsString]) -> String {
+        let command =
+            shell_words::command(System::HOST, &self.result_affecting_variables(), &[], args);
         String::from_utf8_lossy(&command).into_owned()
     }
 }
 
-/// Whether TESTS are short enough to be repeated in a command.
+/// Whether the TESTS arguments are short enough to repeat in a command.
 fn can_be_pasted(tests: &[String]) -> bool {
     tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN
 }
 
-/// Returns TESTS as words that further options can follow, so without `--`.
-fn test_words(tests: &[String]) -> Vec<OsString> {
-    let mut words = Vec::new();
+/// Returns TESTS as arguments that more options can follow, and therefore without `--`.
+fn test_args(tests: &[String]) -> Vec<OsString> {
+    let mut args = Vec::new();
     for test in tests {
-        // A selector may begin with `./`, and is then no option.
+        // A `./` prefix keeps a selector from being parsed as an option.
         let start = if test.starts_with('-') { "./" } else { "" };
-        words.push(OsString::from(format!("{start}{test}")));
+        args.push(OsString::from(format!("{start}{test}")));
     }
-    words
+    args
 }
 
-/// Returns `--rerun-failed` with TESTS.
-fn rerun_words(tests: &[String]) -> Vec<OsString> {
-    let mut words = test_words(tests);
-    let is_ambiguous = words.first().is_some_and(|first| looks_like_run(first));
-    words.insert(
-        if is_ambiguous { words.len() } else { 0 },
+/// Returns `--rerun-failed` and TESTS, in an unambiguous order.
+fn rerun_args(tests: &[String]) -> Vec<OsString> {
+    let mut args = test_args(tests);
+    let is_ambiguous = args.first().is_some_and(|first| looks_like_run(first));
+    args.insert(
+        if is_ambiguous { args.len() } else { 0 },
         "--rerun-failed".into(),
     );
-    words
+    args
 }
 
-/// Whether a word after `--rerun-failed` is taken for a run instead of one of TESTS.
+/// Whether an argument after `--rerun-failed` is treated as a run rather than as a TESTS argument.
 pub fn looks_like_run(word: &OsStr) -> bool {
     let RunRef::File(path) = word.to_owned().into() else {
         return true;

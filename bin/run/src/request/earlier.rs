@@ -1,4 +1,5 @@
-//! What a selection learns from outside the tree: the results of earlier runs, and a file that lists tests.
+//! The inputs to a selection that come from outside the tree: the results of earlier runs, and the
+//! `--test-list` file.
 
 use std::collections::{BTreeSet, HashSet};
 use std::io;
@@ -8,18 +9,18 @@ use std::sync::Arc;
 use flotilla_messages::history_key;
 use flotilla_suites::{FilterFacts, TestFilter};
 
-/// What the history, git and a list of tests have said about a selection at one moment.
+/// A snapshot of the data that a selection reads from the history, git and `--test-list`.
 #[derive(Debug, Default)]
 pub struct SelectionSnapshot {
-    /// The file of `--test-list`.
+    /// The `--test-list` file.
     pub list: Option<TestList>,
-    /// The expressions of `--filter`.
+    /// The `--filter` expressions.
     pub filters: Vec<TestFilter>,
-    /// What these ask about tests that the tree does not know.
+    /// The facts that the filters need and the tree cannot provide.
     pub facts: Arc<FilterFacts>,
-    /// The tests of `--rerun-failed`.
+    /// The tests for `--rerun-failed`.
     pub rerun: Option<LastRun>,
-    /// The full names of the tests of `--flaky-from-history`.
+    /// The full names of the tests for `--flaky-from-history`.
     pub flaky: Vec<String>,
 }
 
@@ -28,21 +29,22 @@ pub struct SelectionSnapshot {
 pub struct LastRun {
     /// The tests that failed or were flaky when they last ran.
     pub failed: Vec<String>,
-    /// The other tests that a run ended too early for, and that have not run since.
+    /// The other tests that did not run because a run stopped early, and have not run since.
     pub unrun: Vec<String>,
-    /// The path and variant of each test that was under way when its run was killed: the log has no ids for them.
+    /// The path and variant of each test that was in flight when its run was killed. The log has no
+    /// ids for these.
     pub unfinished: BTreeSet<(String, String)>,
-    /// Whether this comes from a record, and not from the history.
+    /// Whether this was read from a run record rather than from the history.
     pub is_recorded: bool,
 }
 
 impl LastRun {
-    /// True if all tests ran and none failed.
+    /// Whether there is nothing to rerun, because all tests ran and none failed.
     pub fn is_empty(&self) -> bool {
         self.failed.is_empty() && self.unrun.is_empty() && self.unfinished.is_empty()
     }
 
-    /// The full names (`suite/name`) of all tests, each once.
+    /// The full names (`suite/name`) of all tests, without duplicates.
     pub fn names(&self) -> Vec<String> {
         let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
         let names: BTreeSet<&str> = self
@@ -63,10 +65,11 @@ impl LastRun {
     }
 }
 
-/// The details that follow the variant in an identity: test262's strict half, and Node's module beside a script.
+/// The suffixes that can follow the variant in an id: test262's strict mode, and Node's `.mjs`
+/// sibling of a script.
 const DETAILS: [&str; 2] = ["strict", "mjs"];
 
-/// The parts of a stable identity such as `mjsunit/a.VariantProc-stress-0`.
+/// The parts of a stable id such as `mjsunit/a.VariantProc-stress-0`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdParts<'a> {
     /// `mjsunit/a`
@@ -78,7 +81,7 @@ pub struct IdParts<'a> {
 }
 
 impl<'a> IdParts<'a> {
-    /// Splits an identity.
+    /// Splits an id into its parts.
     pub fn new(id: &'a str) -> Self {
         let Some((path, rest)) = id.rsplit_once(".VariantProc-") else {
             return Self {
@@ -88,7 +91,7 @@ impl<'a> IdParts<'a> {
             };
         };
         let (variant, more) = rest.split_once('.').unwrap_or((rest, ""));
-        // Cut off the variant's number within the run.
+        // Strip the variant's index within the run.
         let variant = variant
             .rsplit_once('-')
             .map_or(variant, |(variant, _)| variant);
@@ -99,7 +102,7 @@ impl<'a> IdParts<'a> {
         }
     }
 
-    /// The variant as `--variants` names it, without a detail.
+    /// The variant as it is passed to `--variants`, without a detail.
     pub fn plain_variant(&self) -> String {
         let is_name = |part: &&str| !DETAILS.contains(part) && part.parse::<u32>().is_err();
         self.variant
@@ -109,7 +112,8 @@ impl<'a> IdParts<'a> {
             .join("-")
     }
 
-    /// The part of the printed name in brackets, such as `stress` or `default, strict`, as far as the identity has it.
+    /// The parenthesised part of the printed name, such as `stress` or `default, strict`, as far as
+    /// the id contains it.
     pub fn variation(&self) -> String {
         match self
             .variant
@@ -122,7 +126,7 @@ impl<'a> IdParts<'a> {
     }
 }
 
-/// Why a list of tests cannot be used.
+/// Why a `--test-list` file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TestListError {
     /// The file is missing, unreadable or not UTF-8.
@@ -133,24 +137,25 @@ pub enum TestListError {
         /// The system's error.
         source: io::Error,
     },
-    /// The file has only comments and blank lines.
-    #[error("--test-list: {} names no test", .0.display())]
+    /// The file contains only comments and blank lines.
+    #[error("--test-list: {} lists no tests", .0.display())]
     Empty(PathBuf),
 }
 
-/// The tests that a file names.
+/// The tests listed in a file.
 #[derive(Debug)]
 pub struct TestList {
     path: PathBuf,
-    /// Each test with the number of its line, from 1.
+    /// Each test with its 1-based line number.
     pub tests: Vec<(usize, String)>,
 }
 
 impl TestList {
-    /// Reads a file with one of TESTS on each line. Blank lines, and everything from a `#` on, are ignored.
+    /// Reads a file with one TESTS argument per line. Blank lines and `#` comments are ignored.
     ///
     /// # Errors
-    /// The file cannot be read. Or it is empty and `is_alone`, without other TESTS: V8's runner then runs all tests.
+    /// Fails if the file cannot be read, or if it is empty and there are no other TESTS
+    /// (`is_alone`). V8's runner would run all tests in that case.
     pub fn read(path: &Path, is_alone: bool) -> Result<Self, TestListError> {
         let text = std::fs::read_to_string(path).map_err(|source| TestListError::Read {
             path: path.into(),
@@ -176,7 +181,7 @@ impl TestList {
         })
     }
 
-    /// Returns `FILE:LINE: TEST` for each line whose test or suite is among these unknown ones.
+    /// Returns `FILE:LINE: TEST` for each line whose test or suite is in `unknown`.
     pub fn places(&self, unknown: &[String]) -> Vec<String> {
         let is_unknown = |test: &str| {
             let test = test.strip_prefix("./").unwrap_or(test);

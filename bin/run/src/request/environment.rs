@@ -1,4 +1,4 @@
-//! The process that makes a request, as it was when it started.
+//! The state of the process that makes a request, captured at startup.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -10,7 +10,7 @@ use flotilla_messages::System;
 
 use super::sandbox_view::SandboxView;
 
-/// The variables whose values are added to those that the tree sets for sanitizers.
+/// The sanitizer variables whose values are added to the options that the tree sets.
 pub const SANITIZER_OPTIONS: [&str; 4] = [
     "ASAN_OPTIONS",
     "MSAN_OPTIONS",
@@ -18,22 +18,22 @@ pub const SANITIZER_OPTIONS: [&str; 4] = [
     "UBSAN_OPTIONS",
 ];
 
-/// The process that makes a request.
+/// The state of the process that makes a request.
 #[derive(Clone, Default)]
 pub struct Environment {
-    /// The command line, with the program as it was typed. No option is read from it.
+    /// The command line, with the program name as it was typed. No options are read from it.
     pub argv: Vec<OsString>,
-    /// The current directory, without links; `None` if it is gone.
+    /// The canonical current directory, or `None` if it no longer exists.
     pub here: Option<PathBuf>,
     /// The environment variables.
     pub variables: Arc<[(OsString, OsString)]>,
-    /// Our directory below the user's cache, if the user has one.
+    /// Flotilla's subdirectory of the user's cache directory, if there is one.
     pub cache_directory: Option<PathBuf>,
-    /// Our directory below the user's configuration, if the user has one.
+    /// Flotilla's subdirectory of the user's configuration directory, if there is one.
     pub config_directory: Option<PathBuf>,
-    /// The file of this program.
-    pub program: OwnProgram,
-    /// The boundary around this process, if it runs inside `--sandbox`.
+    /// The current executable.
+    pub program: CurrentExe,
+    /// What this process can access, if it runs inside `--sandbox`.
     pub sandbox: Option<Arc<SandboxView>>,
 }
 
@@ -61,7 +61,7 @@ impl Environment {
     }
 }
 
-/// Leaves out the variables, which may have secrets.
+/// Omits the variables, which may contain secrets.
 impl std::fmt::Debug for Environment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Environment")
@@ -70,27 +70,27 @@ impl std::fmt::Debug for Environment {
     }
 }
 
-/// Why this program cannot start itself as a helper process.
+/// Why this program cannot re-execute itself as a helper process.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ProgramError {
-    /// The system does not tell where it is.
+    /// The operating system cannot report the executable's path.
     #[error("cannot find the path of this program: {0}")]
     Unknown(#[source] Arc<io::Error>),
-    /// The file of the program is another one by now, or gone.
-    #[error("{} was replaced or deleted while it ran; start it again", .0.display())]
+    /// The executable has been replaced or deleted since startup.
+    #[error("{} was replaced or deleted while it was running\nhelp: start it again", .0.display())]
     Changed(PathBuf),
 }
 
-/// The file of this program. A run starts it again, as the reaper and as the built-in shell.
+/// The current executable, which a run re-executes as the reaper and as the built-in shell.
 #[derive(Clone, Debug)]
-pub struct OwnProgram {
+pub struct CurrentExe {
     path: Result<PathBuf, ProgramError>,
-    /// The size and the time of writing that the file had at first.
+    /// The file's size and modification time at startup.
     version: Option<(u64, SystemTime)>,
 }
 
-impl OwnProgram {
-    /// Notes the file at `path` as it is now.
+impl CurrentExe {
+    /// Records the current size and modification time of the file at `path`.
     pub fn new(path: io::Result<PathBuf>) -> Self {
         Self {
             version: path.as_deref().ok().and_then(version),
@@ -101,7 +101,8 @@ impl OwnProgram {
     /// Returns the path, if the file there is still this program.
     ///
     /// # Errors
-    /// [`ProgramError`]. Another version would judge tests by other rules, or not understand this one.
+    /// [`ProgramError`]. A different version could judge tests by different rules, or be
+    /// incompatible with this one.
     pub fn path(&self) -> Result<&Path, ProgramError> {
         let path = self.path.as_ref().map_err(ProgramError::clone)?;
         if version(path) != self.version {
@@ -111,7 +112,7 @@ impl OwnProgram {
     }
 }
 
-impl Default for OwnProgram {
+impl Default for CurrentExe {
     fn default() -> Self {
         Self::new(Err(io::ErrorKind::NotFound.into()))
     }
@@ -122,7 +123,8 @@ fn version(program: &Path) -> Option<(u64, SystemTime)> {
     Some((found.len(), found.modified().ok()?))
 }
 
-/// Expands `~`, which no shell has seen if the path comes from `runner.toml`. `None` if the user has no home.
+/// Expands a leading `~`, since no shell has expanded a path from `runner.toml`. Returns `None` if
+/// the user has no home directory.
 pub fn expanded(path: &Path) -> Option<PathBuf> {
     match path.strip_prefix("~") {
         Ok(rest) => Some(std::env::home_dir()?.join(rest)),

@@ -1,5 +1,5 @@
-//! The settings of machines without a daemon (ssh, Slurm, any command, and Remote Execution): the tables `[launch]` and
-//! `[remote]` of `runner.toml`.
+//! The settings for machines without a daemon (ssh, Slurm, custom commands and Remote Execution):
+//! the `[launch]` and `[remote]` tables of `runner.toml`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use std::str::FromStr;
 use flotilla_messages::SshHost;
 use serde::{Deserialize, Serialize};
 
-/// Declares a table all of whose keys are optional.
+/// Declares a table in which every key is optional.
 macro_rules! table {
     ($(#[$doc:meta])* struct $name:ident { $($(#[$field_doc:meta])* $field:ident: $ty:ty,)* }) => {
         $(#[$doc])*
@@ -26,82 +26,88 @@ macro_rules! table {
 table! {
     /// Workers that a run starts, or that join it.
     struct LaunchTable {
-        /// Commands that each start `runner worker` with its standard input and output, or `unix:PATH`.
+        /// Commands that each start `runner worker` and connect to its stdin and stdout, or
+        /// `unix:PATH`.
         commands: Vec<String>,
-        /// Directory with builds of runner for other platforms, named like `runner-aarch64-linux` [default:
-        /// PREFIX/lib/flotilla, if this program is in PREFIX/bin].
+        /// Directory with builds of runner for other platforms, named like `runner-aarch64-linux`
+        /// [default: PREFIX/lib/flotilla, if this program is in PREFIX/bin].
         worker_binaries: Option<PathBuf>,
-        /// Workers by ssh.
+        /// Workers started over ssh.
         ssh: SshTable,
-        /// Workers by Slurm.
+        /// Workers started through Slurm.
         slurm: SlurmTable,
-        /// Workers that join by themselves.
+        /// Workers that are started independently and join the run.
         join: JoinTable,
     }
 }
 
 table! {
-    /// Workers that join by themselves, with `runner worker --join`.
+    /// Workers that are started independently and join the run with `runner worker --join`.
     struct JoinTable {
-        /// Address and port at which the runner listens for them [default: none].
+        /// Address and port on which the runner listens for workers [default: none].
         listen: Option<Checked<SocketAddr>>,
-        /// A word that the workers of this run have too, such as the number of the CI run.
+        /// An identifier shared with this run's workers, such as the number of the CI run.
         id: Option<String>,
-        /// File with the secret, of mode 0600 [default: the variable FLOTILLA_JOIN_SECRET].
+        /// File that contains the secret; must have mode 0600 [default: the variable
+        /// FLOTILLA_JOIN_SECRET].
         secret_file: Option<PathBuf>,
     }
 }
 
 table! {
-    /// Workers by ssh.
+    /// Workers started over ssh.
     struct SshTable {
         /// The hosts, each `[USER@]HOST[:PORT][*JOBS]`.
         hosts: Vec<Checked<SshHost>>,
         /// The program to use in place of ssh [default: ssh].
         program: Option<String>,
-        /// More arguments for ssh.
+        /// Additional arguments for ssh.
         args: Vec<String>,
-        /// Directory on the hosts that keeps the inputs and the program [default: below ~/.cache/flotilla].
+        /// Directory on the hosts in which to store the inputs and the program [default: under
+        /// ~/.cache/flotilla].
         store: Option<String>,
     }
 }
 
 table! {
-    /// Workers by Slurm.
+    /// Workers started through Slurm.
     struct SlurmTable {
-        /// Number of Slurm's jobs to start; 0 means none.
+        /// Number of Slurm jobs to start; 0 means none.
         pilots: u16,
-        /// More arguments for sbatch.
+        /// Additional arguments for sbatch.
         args: Vec<String>,
-        /// Address and port at which the runner listens for the jobs [default: any port of all addresses].
+        /// Address and port on which the runner listens for the jobs [default: any port, on all
+        /// addresses].
         listen: Option<Checked<SocketAddr>>,
-        /// The HOST:PORT to which the jobs connect, if the nodes know this machine by another address than `listen`.
+        /// The HOST:PORT that the jobs connect to, if the nodes reach this machine at an address
+        /// other than `listen`.
         connect: Option<String>,
         /// Directory that the nodes share with this machine [default: ~/.cache/flotilla].
         directory: Option<PathBuf>,
-        /// Directory on the nodes that keeps the inputs [default: ~/.cache/flotilla/worker/HOSTNAME].
+        /// Directory on the nodes in which to store the inputs [default:
+        /// ~/.cache/flotilla/worker/HOSTNAME].
         store: Option<String>,
     }
 }
 
 table! {
-    /// A server of the Remote Execution API.
+    /// A Remote Execution API server.
     struct RemoteTable {
         /// `grpc[s]://HOST[:PORT][/INSTANCE]`.
         url: Option<Checked<RemoteUrl>>,
-        /// Number of tests to give to the server at a time [default: 32].
+        /// Number of tests to run on the server concurrently [default: 32].
         jobs: Option<NonZeroU16>,
         /// How the action cache is used [default: off].
         cache: Option<CacheMode>,
-        /// Priority of the actions; on most servers, lower is sooner.
+        /// Priority of the actions; on most servers, lower values run sooner.
         priority: i32,
-        /// PEM file with the authorities to trust [default: those of the system].
+        /// PEM file with the certificate authorities to trust [default: the system's].
         ca: Option<PathBuf>,
         /// PEM file with the client's certificate.
         certificate: Option<PathBuf>,
         /// PEM file with the key of the client's certificate [default: the certificate's file].
         key: Option<PathBuf>,
-        /// Headers for every request.
+        /// Headers to send with every request.
         headers: BTreeMap<String, String>,
         /// Properties that a worker must have.
         platform: BTreeMap<String, String>,
@@ -113,21 +119,21 @@ table! {
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum CacheMode {
-    /// Run every test, and keep no result.
+    /// Run every test, and do not cache results.
     #[default]
     Off,
-    /// Do not run a test that has passed with the same inputs, but keep no result.
+    /// Skip tests that have passed with the same inputs, but do not cache new results.
     Read,
-    /// Do not run a test that has passed with the same inputs, and keep results.
+    /// Skip tests that have passed with the same inputs, and cache new results.
     On,
 }
 
-/// A text that was parsed when it was read, so that an error has its place.
+/// A string that is parsed during deserialization, so that an error can point to its location.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Checked<T> {
-    /// As it was written.
+    /// The original string.
     pub text: String,
-    /// What it means.
+    /// The parsed value.
     pub value: T,
 }
 
@@ -174,16 +180,16 @@ impl<T> schemars::JsonSchema for Checked<T> {
 /// The address of a server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RemoteUrl {
-    /// Whether it has TLS.
+    /// Whether the connection uses TLS.
     pub tls: bool,
     /// `HOST[:PORT]`.
     pub authority: String,
-    /// May be empty.
+    /// The instance name, which may be empty.
     pub instance: String,
 }
 
 impl RemoteUrl {
-    /// Whether credentials for this address may be sent to the other: only the instance may differ.
+    /// Whether credentials for this address may be sent to `other`. Only the instance may differ.
     pub fn is_same_server(&self, other: &Self) -> bool {
         self.tls == other.tls && self.authority == other.authority
     }
@@ -199,7 +205,7 @@ impl FromStr for RemoteUrl {
         };
         let (authority, instance) = rest.split_once('/').unwrap_or((rest, ""));
         if authority.contains('@') {
-            return Err("credentials belong into remote.headers in runner.toml");
+            return Err("credentials belong in remote.headers in runner.toml");
         }
         // The colons of an IPv6 address are in brackets.
         let port = if authority.ends_with(']') {
@@ -207,9 +213,9 @@ impl FromStr for RemoteUrl {
         } else {
             authority.rsplit_once(':')
         };
-        let is_odd = |letter: char| !letter.is_ascii_graphic();
+        let is_invalid = |letter: char| !letter.is_ascii_graphic();
         if authority.is_empty()
-            || text.contains(is_odd)
+            || text.contains(is_invalid)
             || port
                 .is_some_and(|(host, port)| host.is_empty() || port.parse::<NonZeroU16>().is_err())
         {

@@ -1,4 +1,5 @@
-//! How each test is started: all that can change the result of one test on one engine.
+//! How each test is started: every option that can change the result of a given test on a given
+//! engine.
 
 use std::path::PathBuf;
 
@@ -15,20 +16,21 @@ option_group! {
         pub extra_flags: Vec<String> [append],
 
         /// Prefix for each test command, such as 'nice -n 5'.
-        #[arg(long, value_name = "WORDS")]
+        #[arg(long, value_name = "COMMAND")]
         pub command_prefix: Option<String> [history],
 
         /// Random seed to pass to every test; 0 picks one for the run [default: 0].
         #[arg(long, value_name = "N", allow_negative_numbers = true)]
         pub random_seed: Option<i32>,
 
-        /// Time limit for each test in seconds. Slow tests, slow builds and some variants get a multiple of it
-        /// [default: 60; Node.js: 120; test262: 10].
+        /// Timeout for each test in seconds. Slow tests, slow builds and some variants get a
+        /// multiple of it [default: 60; Node.js: 120; test262: 10].
         #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         pub timeout: Option<u32>,
 
-        /// Maximum number of bytes to keep of each output stream: the first and the last half of that; 0 keeps
-        /// everything (on peers: 1.5 MiB). Verdicts always depend on the full output [default: 1 MiB].
+        /// Maximum number of bytes to keep from each output stream, half from the start and half
+        /// from the end; 0 keeps everything (on peers: 1.5 MiB). Results always depend on the full
+        /// output [default: 1 MiB].
         #[arg(long, value_name = "BYTES")]
         pub max_output: Option<usize>,
 
@@ -36,31 +38,32 @@ option_group! {
         #[arg(long, help_heading = heading::SPECIAL_RUNS)]
         pub valgrind: bool [typed_only history],
 
-        /// Directory below which tests get their temporary files [default: NODE_TEST_DIR, else TMPDIR].
+        /// Directory in which tests create their temporary files [default: NODE_TEST_DIR, else
+        /// TMPDIR].
         #[arg(long, value_name = "DIR", help_heading = heading::NODE)]
         #[serde(with = "OnePath")]
         pub temp_dir: Option<PathBuf> [below_root path],
 
-        /// The options of test262.
+        /// Options for test262.
         #[command(flatten)] #[serde(flatten)]
         pub test262: Test262Options [group],
 
-        /// The options of V8. They count only in a checkout of V8.
+        /// Options for V8. They apply only in a V8 checkout.
         #[command(flatten)] #[serde(flatten)]
         pub v8: V8Options [group],
 
-        /// The options of Node.js. They count only in a checkout of Node.js.
+        /// Options for Node.js. They apply only in a Node.js checkout.
         #[command(flatten)] #[serde(flatten)]
         pub node: NodeOptions [group],
     }
 }
 
 impl Invocation {
-    /// Returns the words by which the history tells configurations apart: the options with the rule `history`, and then
-    /// the engine's own flags.
+    /// Returns the arguments that distinguish configurations in the history: the options with the
+    /// `history` rule, followed by the engine flags.
     pub fn configuration(&self) -> Vec<String> {
         let mut options = Values::of(self).only(|option| option.rule.history);
-        // An empty value only cancels that of a file.
+        // An empty value only cancels a value from a settings file.
         options.0.retain(|(_, value)| value != "");
         [
             &options.labels()[..],

@@ -1,17 +1,18 @@
-//! What is to be run: one value that never changes.
+//! [`Request`]: an immutable description of what to run.
 //!
-//! The groups of a [`Request`] say what each option matters for, so nothing else has to list options:
+//! Options are grouped by what they affect, so no other code needs to maintain a list of options:
 //!
-//! | group | says | the history's key | commands to paste | the record, for `why` |
+//! | group | specifies | in the history key | in suggested commands | in the record, for `why` |
 //! |---|---|---|---|---|
 //! | [`Subject`] | which tree, build and engine | the engine | yes | yes |
 //! | [`Selection`] | which tests | | yes | yes |
 //! | [`Invocation`] | how each test is started | yes | yes | yes |
-//! | [`Policy`] | how often, in which order, and what fails the run | | | |
+//! | [`Policy`] | how many times, in which order, and what fails the run | | | |
 //! | [`Machines`] | where | | for a rerun | |
-//! | [`Outputs`] | who hears of it | | | |
+//! | [`Outputs`] | where results are reported | | | |
 //!
-//! A field has the name of its option, and most fields are the option's only declaration. `None` stands for a default that only the tree or the machine knows.
+//! Each field is named after its option, and is usually the option's only declaration. `None` means
+//! a default that depends on the tree or the machine.
 
 mod commands;
 mod earlier;
@@ -33,7 +34,7 @@ use flotilla_report::record::{Secrets, text_of};
 
 pub use self::commands::looks_like_run;
 pub use self::earlier::{IdParts, LastRun, SelectionSnapshot, TestList, TestListError};
-pub use self::environment::{Environment, OwnProgram, ProgramError, SANITIZER_OPTIONS, expanded};
+pub use self::environment::{CurrentExe, Environment, ProgramError, SANITIZER_OPTIONS, expanded};
 pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
 pub use self::invocation::Invocation;
 pub use self::machines::{ExecutorOptions, Machines};
@@ -43,7 +44,8 @@ pub use self::sandbox_view::SandboxView;
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};
 
-/// What is to be run. To run something else, make another request from it: `Request { policy, ..request.clone() }`.
+/// What to run. To run something else, derive a new request: `Request { policy, ..request.clone()
+/// }`.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     /// What is tested.
@@ -52,18 +54,20 @@ pub struct Request {
     pub selection: Selection,
     /// How each test is started.
     pub invocation: Invocation,
-    /// How often and in which order tests run, and what fails the run.
+    /// How many times and in which order tests run, and what fails the run.
     pub policy: Policy,
     /// Where tests run.
     pub machines: Machines,
-    /// Who hears of the results.
+    /// Where results are reported.
     pub outputs: Outputs,
-    /// The keys of the options that the command line has, so that the run can name those that no suite uses.
+    /// The keys of the options given on the command line, so that the run can warn about those that
+    /// no suite uses.
     pub typed: Vec<String>,
-    /// The process that asks.
+    /// The state of the calling process.
     pub environment: Environment,
-    /// What the files of settings and the environment ask for without any option. A command to paste reads these again,
-    /// so it names only what differs from this. `None` stands for the defaults.
+    /// The request that the settings files and the environment produce without any command-line
+    /// options. A suggested command reads those again, so it only includes what differs from this.
+    /// `None` means the defaults.
     pub configured: Option<Arc<Request>>,
 }
 
@@ -72,7 +76,8 @@ impl Request {
     pub fn root(&self) -> ReadRoot {
         let root = ReadRoot::new(&self.subject.root);
         match &self.environment.sandbox {
-            // A symlink could otherwise lead `runner` to what tests cannot reach themselves.
+            // Otherwise a symlink could trick `runner` into accessing files that tests cannot reach
+            // themselves.
             Some(view) => root
                 .without_writes_through_links()
                 .with_forbidden(view.private_paths()),
@@ -80,7 +85,8 @@ impl Request {
         }
     }
 
-    /// Returns the absolute paths of the engine, the suites, the lists and the inputs that the settings name.
+    /// Returns the absolute paths of the engine, suites, lists and inputs that the settings
+    /// specify.
     pub fn named_paths(&self) -> Vec<PathBuf> {
         let subject = &self.subject;
         let mut paths = [
@@ -109,7 +115,8 @@ impl Request {
         paths.iter().map(|path| subject.root.join(path)).collect()
     }
 
-    /// Returns the directory for what runs remember to be quicker, unless `--no-history` forbids that.
+    /// Returns the directory for data that is cached between runs, unless `--no-history` disables
+    /// it.
     pub fn cache_directory(&self) -> Option<&Path> {
         if self.policy.no_history {
             return None;
@@ -117,13 +124,14 @@ impl Request {
         self.environment.cache_directory.as_deref()
     }
 
-    /// Returns the values that a log must not have: those of `--env`, those that become part of commands, and the headers
-    /// for `--remote`.
+    /// Returns the values that must be redacted from logs: the `--env` variables, the variables
+    /// that become part of commands, and the `--remote` headers.
     pub fn secrets(&self) -> Secrets {
         let mut secrets = Secrets::default();
         let named = self.machines.env.iter().map(String::as_str);
         for word in named.chain(SANITIZER_OPTIONS) {
-            // `--env NAME=value` passes nothing on, but other programs have taught people to type it.
+            // `--env NAME=value` does not set a variable, but users may type it out of habit, so
+            // redact the value anyway.
             if let Some((name, value)) = word.split_once('=') {
                 secrets.add(name, &text_of(value));
             } else if let Some(value) = self.environment.variable(word) {

@@ -1,4 +1,4 @@
-//! Who hears of the results of a run.
+//! Where a run's results are reported.
 
 use std::path::PathBuf;
 
@@ -7,30 +7,31 @@ use flotilla_options::{heading, option_group};
 use flotilla_report::terminal::Color;
 use flotilla_report::{GithubStep, ProgressStyle, ShowOutput};
 
-/// Who hears of the results of a run. By default nobody does: the run prints nothing, and writes no file.
+/// Where a run's results are reported. By default, the run prints nothing and writes no files.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Outputs {
-    /// What is printed; `None` for nothing, not even errors. The record has those.
+    /// The console settings. With `None`, nothing is printed, not even errors; those are in the
+    /// returned record.
     pub console: Option<ConsoleOutput>,
     /// The reports.
     pub reports: ReportOptions,
-    /// The outputs that only the run itself can give.
+    /// The outputs that only a live run can produce.
     pub live: LiveOptions,
     /// Whether the HTML report is opened in a browser.
     pub opens_html: bool,
     /// Whether expected files are updated from what their tests print.
     pub updates_expected: bool,
-    /// Whether the run fails although its results were accepted, as in V8's runner.
+    /// Whether the run fails even though its results were accepted, as in V8's runner.
     pub keeps_exit_code: bool,
-    /// The step of GitHub Actions that gets annotations and a summary.
+    /// The GitHub Actions step that receives annotations and a summary.
     pub github: Option<GithubStep>,
-    /// Whether the history gets the results.
+    /// Whether the results are written to the history.
     pub history: bool,
-    /// Whether the run is recorded beside the history.
+    /// Whether the run is recorded next to the history.
     pub record: bool,
     /// The number of a recorded run that this one replaces.
     pub replaced_record: Option<u64>,
-    /// Whether [the record](crate::RunRecord::reports) gets the report of each test, with its output.
+    /// Whether [the record](crate::RunRecord::reports) includes each test's report and output.
     pub keeps_reports: bool,
 }
 
@@ -42,16 +43,18 @@ option_group! {
         #[arg(short, long, value_name = "STYLE")]
         pub progress: Option<ProgressStyle>,
 
-        /// Print no header and, unless --progress is given, no progress: only failures and the summary.
+        /// Print no header and, unless --progress is given, no progress: only failures and the
+        /// summary.
         #[arg(short, long, overrides_with = "no_quiet")]
         pub quiet: bool [clears "no-quiet"],
 
-        /// Print the usual output, even if an environment variable is set that makes the runner of V8 15.6 quiet.
+        /// Print the usual output, even if an environment variable would make V8 15.6's runner
+        /// quiet.
         #[arg(long)]
         pub no_quiet: bool [clears "quiet"],
 
-        /// Which tests' whole output to show. Without this option, a terminal shows up to ten failures and a log up to 100,
-        /// each with the relevant part of its output.
+        /// Which tests to show the full output of. Without this option, a terminal shows up to ten
+        /// failures and a log up to 100, each with the relevant part of its output.
         #[arg(long, value_name = "failed|all|passed|none")]
         pub show_output: Option<ShowOutput>,
 
@@ -80,11 +83,13 @@ option_group! {
         #[arg(short, long)]
         pub verbose: bool [typed_only],
 
-        /// Run one test at a time, on this machine, and print its output as it arrives. Verdicts do not change.
+        /// Run one test at a time, on this machine, and print its output as it arrives. Results are
+        /// not affected.
         #[arg(long, alias = "nocapture", conflicts_with_all = ["network", "peer", "local_jobs"])]
         pub no_capture: bool [typed_only],
 
-        /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
+        /// Before the run, print how many tests are expected to pass, fail and so on. With --list,
+        /// run nothing.
         #[arg(long)]
         pub report: bool [typed_only],
 
@@ -92,14 +97,14 @@ option_group! {
         #[arg(long)]
         pub warn_unused: bool [typed_only],
 
-        /// Whether an earlier run has printed the header and the warnings about these tests already.
+        /// Whether an earlier run has already printed the header and the warnings for these tests.
         #[arg(skip)] #[serde(skip)]
         pub is_continued: bool [none],
     }
 }
 
 option_group! {
-    /// The reports that a run or its replay writes. Paths are as the user has named them.
+    /// The reports that a run or a replay writes. Paths are as the user specified them.
     #[command(next_help_heading = heading::REPORTS)]
     pub struct ReportOptions {
         /// Write results to this file as JSON, in V8's format.
@@ -112,7 +117,8 @@ option_group! {
         #[serde(alias = "junitout", with = "OnePath")]
         pub junit: Option<PathBuf> [below_root],
 
-        /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
+        /// Name of the test suite in the JUnit report [default: your project's directory name, else
+        /// v8tests].
         #[arg(long, value_name = "NAME")]
         pub junittestsuite: Option<String>,
 
@@ -125,7 +131,7 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub slow_tests_cutoff: Option<usize>,
 
-        /// Append a line for each verdict to this file.
+        /// Append a line for each result to this file.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub ci_test_completion: Option<PathBuf> [typed_only],
@@ -135,35 +141,37 @@ option_group! {
         #[serde(with = "OnePath")]
         pub flakiness_results: Option<PathBuf> [typed_only],
 
-        /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
+        /// Write the results of the Web Platform Tests to this file, as JSON in the format of
+        /// wpt.fyi.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub wptreport: Option<PathBuf> [typed_only],
 
-        /// Write the start and end time of every attempt to this file [default: test_schedule.log beside the file of
-        /// --json-report, if the tree's own runner writes one].
+        /// Write the start and end time of every attempt to this file [default: test_schedule.log
+        /// next to the --json-report file, if the upstream runner writes one].
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub log_test_schedule: Option<PathBuf> [typed_only],
 
-        /// Write how many tests pass in each directory, feature and edition, or each module of Node.js, to this file: a
-        /// page (.html), a badge (.svg), JSON (.json), or else Markdown. Can be repeated.
+        /// Write how many tests pass in each directory, feature and edition, or each module of
+        /// Node.js, to this file: a page (.html), a badge (.svg), JSON (.json), or else Markdown.
+        /// Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
         #[serde(with = "PathList")]
         pub conformance: Vec<PathBuf> [typed_only],
 
-        /// The list of the tests that did not pass (`--write-expectations`).
+        /// The list in which to record the tests that did not pass (`--write-expectations`).
         #[arg(skip)] #[serde(skip)]
         pub write_expectations: Option<PathBuf> [none],
 
-        /// Whether the user has not named that list, because it is the project's own.
+        /// Whether that list is the project's default rather than one that the user specified.
         #[arg(skip)] #[serde(skip)]
         pub is_projects_list: bool [none],
     }
 }
 
 option_group! {
-    /// The outputs that a replay cannot give. Paths are as the user has named them.
+    /// The outputs that a replay cannot produce. Paths are as the user specified them.
     #[command(next_help_heading = heading::REPORTS)]
     pub struct LiveOptions {
         /// Write an HTML report to this file. It is self-contained and works offline.
@@ -177,17 +185,19 @@ option_group! {
         #[serde(with = "OnePath")]
         pub events: Option<PathBuf> [typed_only],
 
-        /// What 'runner runs merge' calls this run's configuration in a matrix [default: its platform and its build].
+        /// Name of this run's configuration in the matrix of 'runner runs merge' [default: its
+        /// platform and build].
         #[arg(long, value_name = "LABEL")]
         pub label: Option<String>,
 
-        /// Write the system's memory usage to this file every two seconds [default: memory_stats.log beside the file
-        /// of --json-report, if the tree's own runner writes one].
+        /// Write the system's memory usage to this file every two seconds [default:
+        /// memory_stats.log next to the --json-report file, if the upstream runner writes one].
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub log_system_memory: Option<PathBuf> [typed_only],
 
-        /// Keep the file that the engine runs for each test, with the harness in front of it, in this directory.
+        /// Keep the file that the engine runs for each test, with the harness prepended, in this
+        /// directory.
         #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
         #[serde(with = "OnePath")]
         pub keep_compiled: Option<PathBuf> [typed_only],
@@ -196,7 +206,7 @@ option_group! {
 
 impl Outputs {
     /// Whether the run prints its header, and warnings about the tree and the selection.
-    pub fn introduces_tests(&self) -> bool {
+    pub fn prints_header(&self) -> bool {
         self.console
             .as_ref()
             .is_some_and(|console| !console.is_continued)

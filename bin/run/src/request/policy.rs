@@ -1,4 +1,4 @@
-//! How often and in which order tests run, when a run ends, and what fails it.
+//! How many times and in which order tests run, when a run stops, and what makes it fail.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,46 +6,46 @@ use std::time::Duration;
 use flotilla_scheduler::ConfirmFailures;
 use flotilla_suites::Repeats;
 
-/// The default number of unexpected outcomes that ends a run, as in V8.
+/// The default number of unexpected outcomes that stops a run, as in V8.
 pub const MAX_FAILURES: u64 = 100;
 
-/// How often and in which order tests run, when a run ends, and what fails it.
+/// How many times and in which order tests run, when a run stops, and what makes it fail.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Policy {
-    /// How often each test runs, whatever its outcome.
+    /// How many times each test runs, regardless of its outcome.
     pub repeats: Repeats,
-    /// How often a test with an unexpected outcome runs again.
+    /// How many times a test with an unexpected outcome is retried.
     pub retries: Option<u32>,
-    /// The number of failed tests above which none runs again.
+    /// The number of failed tests above which no test is retried.
     pub rerun_failures_max: Option<u64>,
-    /// Whether rare failures are what the run looks for. A serial test that fails beside others then gets no second chance
-    /// alone.
+    /// Whether the run is looking for rare failures. If so, a serial test that fails while others
+    /// are running is not retried alone.
     pub hunts_flaky_tests: bool,
-    /// Whether every test is expected to pass at its first attempt, whatever its marks say.
+    /// Whether every test is expected to pass on its first attempt, regardless of its marks.
     pub expects_passes: bool,
     /// Whether flaky tests count as failures.
     pub flaky_fails: Option<bool>,
-    /// The number of unexpected outcomes that ends the run; 0 means that none does.
+    /// The number of unexpected outcomes that stops the run. 0 means no limit.
     pub max_fail: Option<u64>,
     /// The order in which tests start.
     pub order: Order,
-    /// The revision, or the file with a diff, whose related tests are likely to fail.
+    /// The revision or diff file whose related tests are likely to fail.
     pub changes: Option<PathBuf>,
-    /// The time after which the run ends, from its start.
+    /// The timeout for the whole run, measured from its start.
     pub total_timeout: Option<Duration>,
-    /// What it means if that time cuts tests off.
+    /// How to treat tests that the total timeout cuts off.
     pub cut_off: CutOff,
-    /// The time that each command has which lists tests.
+    /// The timeout for each command that lists tests.
     pub list_timeout: Option<Duration>,
-    /// The earlier build on which failures run too.
+    /// The earlier build on which failed tests are also run.
     pub baseline: Option<BaselinePolicy>,
-    /// Which results of peers are confirmed.
+    /// Which results from peers are confirmed by a rerun.
     pub confirm_failures: ConfirmFailures,
-    /// Whether the run goes on if its engine changes.
+    /// Whether the run continues if its engine changes.
     pub allows_changing_inputs: bool,
-    /// The number of crashes and hangs whose stacks are taken on each machine.
+    /// The number of crashes and hangs for which each machine captures a stack trace.
     pub stacks: Option<u32>,
-    /// Whether nothing is used that earlier runs have left: neither the history nor a cache.
+    /// Whether to ignore all state from earlier runs, both the history and the caches.
     pub no_history: bool,
 }
 
@@ -59,20 +59,21 @@ pub enum Order {
     Longest,
     /// The order in which tests are found.
     Listed,
-    /// A random order with this seed, or else with a new one.
+    /// A random order with this seed, or with a new seed if `None`.
     Shuffled(Option<u32>),
 }
 
-/// What it means if the total timeout cuts tests off.
+/// How to treat tests that the total timeout cuts off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CutOff {
-    /// What it means to the tree's own runner: V8's ignores these tests.
+    /// Follow the upstream runner. V8's runner ignores these tests.
     #[default]
     AsInTree,
     /// The run fails.
     Fails,
-    /// Nothing, because the run only repeats one in which every test has passed. The history does not note these tests as
-    /// left to do, and the conclusion has no gap for them.
+    /// Ignore the tests that are cut off, because this run only repeats an earlier run in which
+    /// every test passed. The history does not record them as unrun, and they do not make the run
+    /// incomplete.
     Repetition,
 }
 
@@ -81,6 +82,6 @@ pub enum CutOff {
 pub struct BaselinePolicy {
     /// An engine, or a directory with programs.
     pub path: PathBuf,
-    /// Whether a failure counts as expected if the baseline has the same one.
+    /// Whether a failure is tolerated if the baseline fails in the same way.
     pub tolerates_failures: bool,
 }

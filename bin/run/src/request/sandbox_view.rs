@@ -1,4 +1,4 @@
-//! What a process inside `--sandbox` knows about the boundary around it.
+//! Describes, to a process inside `--sandbox`, what it can access.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -6,26 +6,30 @@ use std::path::{Path, PathBuf};
 use flotilla_os::ReadRoot;
 use serde::{Deserialize, Serialize};
 
-/// What the outer process of `--sandbox` has made visible. The kernel enforces that, whatever this process does with it.
+/// What the outer `--sandbox` process has exposed. This is only a description: the kernel enforces
+/// the restrictions.
 ///
-/// Paths are absolute and have no symlinks. They are `OsString`s because serde rejects paths that are not UTF-8.
+/// Paths are absolute and have no symlinks. They are `OsString`s because serde rejects paths that
+/// are not UTF-8.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct SandboxView {
     /// The checkout, which is writable.
     pub checkout: OsString,
-    /// The read-only paths outside it: those that the user has named, and this program. Some may not exist.
+    /// The read-only paths outside the checkout: those that the user specified, and this program.
+    /// Some may not exist.
     pub inputs: Vec<OsString>,
-    /// The writable files outside it.
+    /// The writable files outside the checkout.
     pub reports: Vec<OsString>,
     /// The private cache of this checkout.
     pub cache: OsString,
-    /// The directory that shows the open files and the memory of processes.
+    /// The directory that exposes the open files and memory of processes.
     pub processes: OsString,
-    /// The user's symlinks on the way to these paths, each with its target.
+    /// The user's symlinks that lead to these paths, each with its target.
     pub links: Vec<(OsString, OsString)>,
-    /// The path and the text of the user's `runner.toml`, without the tables that may contain credentials.
+    /// The path and contents of the user's `runner.toml`, without the tables that may contain
+    /// credentials.
     pub user_config: Option<(OsString, String)>,
-    /// The environment variables that have passed the boundary.
+    /// The environment variables that are passed into the sandbox.
     pub variables: Vec<(OsString, OsString)>,
 }
 
@@ -35,7 +39,7 @@ impl SandboxView {
         self.checkout.as_ref()
     }
 
-    /// Returns what `runner` can reach, but tests cannot.
+    /// Returns the paths that `runner` can access but tests cannot.
     pub fn private_paths(&self) -> Vec<PathBuf> {
         let mut paths = vec![self.processes.clone().into(), self.cache.clone().into()];
         let reports = self
@@ -46,7 +50,8 @@ impl SandboxView {
         paths
     }
 
-    /// Returns where an absolute path leads, if it is missing and the boundary may be the reason.
+    /// Returns what an absolute path resolves to, if it appears to be missing and the sandbox may
+    /// be hiding it.
     pub fn hidden_target(&self, path: &Path) -> Option<PathBuf> {
         if path.exists() {
             return None;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::System;
-use flotilla_options::{Values, option_words};
+use flotilla_options::{Values, long_option_args};
 use flotilla_report::Context;
 use flotilla_report::record::RunRef;
 use flotilla_suites::{SelectOptions, Shard};
@@ -18,33 +18,35 @@ use super::invocation::Invocation;
 /// Which tests run.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
-    /// TESTS, as they were typed. None is empty.
+    /// The TESTS arguments as typed. None of them is an empty string.
     pub tests: Vec<String>,
-    /// Whether a single word of TESTS may be a part of names.
+    /// Whether a single-word TESTS argument may match as a substring of test names.
     pub may_be_part: bool,
-    /// Those of TESTS that are the names of subcommands too, for the message if they select nothing.
+    /// The TESTS arguments that are also subcommand names, for the error message if they select
+    /// nothing.
     pub subcommands: Vec<String>,
-    /// A file with further TESTS.
+    /// A file with additional TESTS arguments.
     pub test_list: Option<PathBuf>,
-    /// Tests to leave out, in the forms of TESTS.
+    /// Tests to exclude, in the same syntax as TESTS.
     pub exclude: Vec<String>,
     /// Expressions that each test must match.
     pub filters: Vec<String>,
-    /// The part of the tests that runs.
+    /// The shard to run.
     pub shard: Option<Shard>,
-    /// Whether only tests run that failed before: in this recorded run, or else when they last ran.
+    /// If set, only previously failed tests run: those of the given recorded run, or else those
+    /// that failed when they last ran.
     pub rerun_failed: Option<Option<RunRef>>,
     /// The variants, and the kinds of tests that run.
     pub options: SelectOptions,
-    /// What the history, git and the file of `test_list` have said. Without this, each plan asks them anew, and a run
-    /// may have changed their answers.
+    /// A snapshot of the history, git and the `test_list` file. Without one, each plan reads them
+    /// again, and a run may have changed them in between.
     pub snapshot: Option<Arc<SelectionSnapshot>>,
 }
 
 impl Selection {
-    /// Returns one of TESTS as the tree is asked for it: with `/` between its components.
+    /// Converts a TESTS argument to a selector for the tree, with `/` between its components.
     pub fn selector(typed: &str) -> String {
-        // A name in quotes is meant exactly as it is.
+        // A quoted name is taken literally.
         let text = if typed.starts_with('"') {
             Cow::Borrowed(typed)
         } else {
@@ -53,45 +55,47 @@ impl Selection {
         text.strip_prefix("./").unwrap_or(&text).to_owned()
     }
 
-    /// Whether any option leaves out tests by their names or properties.
+    /// Whether any option excludes tests by name or property.
     pub fn is_narrowed(&self) -> bool {
         !self.exclude.is_empty() || !self.filters.is_empty()
     }
 
-    /// Describes what chooses the tests, apart from the shard: `mjsunit webkit --variants=stress`, or `all tests`. The
-    /// order of the command line does not matter. `tests` are the selectors of TESTS and of the list.
+    /// Describes the selection, except for the shard: `mjsunit webkit --variants=stress`, or `all
+    /// tests`. The result does not depend on the order of the arguments. `tests` are the selectors
+    /// from TESTS and `--test-list`.
     pub fn describe(&self, tests: &[String], invocation: &Invocation) -> String {
         let options = Values::of(&self.options).and(Values::of(invocation));
-        let mut words = BTreeSet::from_iter(options.only(|option| option.rule.selects).labels());
+        let mut args = BTreeSet::from_iter(options.only(|option| option.rule.selects).labels());
         for text in &self.exclude {
-            words.insert(format!("--exclude={}", Self::selector(text)));
+            args.insert(format!("--exclude={}", Self::selector(text)));
         }
         for text in &self.filters {
-            words.insert(format!("--filter={text}"));
+            args.insert(format!("--filter={text}"));
         }
         if self.rerun_failed.is_some() {
-            words.insert("--rerun-failed".into());
+            args.insert("--rerun-failed".into());
         }
 
         let mut tests: BTreeSet<String> = tests.iter().cloned().collect();
         if tests.is_empty() {
             tests.insert(Context::ALL_TESTS.into());
         }
-        let all: Vec<String> = tests.into_iter().chain(words).collect();
+        let all: Vec<String> = tests.into_iter().chain(args).collect();
         all.join(" ")
     }
 
-    /// Returns the options that name tests or leave them out, apart from TESTS, the shard and `--rerun-failed`.
-    pub(super) fn words_of_names(&self) -> Vec<OsString> {
-        let mut words = Vec::new();
+    /// Returns the options that select or exclude tests, other than TESTS, the shard and
+    /// `--rerun-failed`.
+    pub(super) fn selection_args(&self) -> Vec<OsString> {
+        let mut args = Vec::new();
         if let Some(list) = &self.test_list {
-            words.extend(option_words("test-list", Some(list.into())));
+            args.extend(long_option_args("test-list", Some(list.into())));
         }
         for (key, texts) in [("exclude", &self.exclude), ("filter", &self.filters)] {
             for text in texts {
-                words.extend(option_words(key, Some(text.into())));
+                args.extend(long_option_args(key, Some(text.into())));
             }
         }
-        words
+        args
     }
 }

@@ -1,4 +1,4 @@
-//! What is tested: the tree, its builds, the engine, and the files of expectations.
+//! What is tested: the tree, its builds, the engine, and the expectation files.
 
 use std::path::PathBuf;
 
@@ -13,23 +13,23 @@ pub const BUILTIN: &str = "builtin";
 /// What is tested. Paths are absolute, or relative to the root.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Subject {
-    /// The root of the tree: an absolute path without links.
+    /// The canonical path of the tree's root.
     pub root: PathBuf,
     /// The layout of the tree.
     pub layout: Layout,
-    /// Whether the user has named the root. If not, it was found from the current directory.
+    /// Whether the user specified the root. Otherwise it was discovered from the current directory.
     pub is_root_named: bool,
-    /// Whether the files of settings were ignored.
+    /// Whether the settings files were ignored.
     pub no_config: bool,
-    /// The profile of these files that applies.
+    /// The selected profile in the settings files.
     pub profile: Option<String>,
     /// Whether this process runs inside `--sandbox`.
     pub sandbox: bool,
     /// The engine and the builds. The engine is a path, or [`BUILTIN`].
     pub builds: Builds,
-    /// The engine as the user has typed it, if that is a name without a directory.
+    /// The engine as the user typed it, if that was a bare name without a directory.
     pub shell_name: Option<String>,
-    /// The suites, and the files of expectations.
+    /// The suites and the expectation files.
     pub suites: SuiteOptions,
 }
 
@@ -37,24 +37,24 @@ option_group! {
     /// The engine, and the builds of the tree that are tested.
     #[command(next_help_heading = heading::TREE)]
     pub struct Builds {
-        /// JavaScript engine to test: builtin, or the name or path of a shell [default: the tree's own, else
-        /// builtin].
+        /// JavaScript engine to test: builtin, or the name or path of a shell [default: the
+        /// checkout's, else builtin].
         #[arg(long, value_name = "builtin|PATH", display_order = 1)]
         pub shell: Option<String> [name_or_path],
 
-        /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or DIR/Release contains
-        /// node. Separate several with commas [default: out].
+        /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or
+        /// DIR/Release contains node. Separate several with commas [default: out].
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub outdir: Option<PathBuf>,
 
-        /// Target architecture. It must match the build; without a build, it selects rules in status files. Separate
-        /// several with commas: each runs in each mode.
+        /// Target architecture. It must match the build; without a build, it selects rules in
+        /// status files. Separate several with commas: each runs in each mode.
         #[arg(long, value_name = "ARCH")]
         pub arch: Option<String>,
 
-        /// Build mode, debug or release. Without a build, it selects rules in status files. Separate several with
-        /// commas.
+        /// Build mode, debug or release. Without a build, it selects rules in status files.
+        /// Separate several with commas.
         #[arg(short, long, value_name = "MODE")]
         pub mode: Option<String>,
 
@@ -73,7 +73,8 @@ option_group! {
 }
 
 impl Subject {
-    /// Returns the files that say how tests run and what is expected of them, apart from the suites' own. Some may not exist.
+    /// Returns the files that configure how tests run and what is expected of them, other than
+    /// those inside the suites. Some may not exist.
     pub fn settings_files(&self) -> Vec<PathBuf> {
         let mut files = vec![PathBuf::from(SETTINGS_FILE)];
         files.extend_from_slice(&self.suites.expectations);
@@ -82,14 +83,14 @@ impl Subject {
         files.iter().map(|file| self.root.join(file)).collect()
     }
 
-    /// Returns the absolute path of the engine that the settings name, unless that is the built-in shell.
+    /// Returns the absolute path of the configured engine, unless it is the built-in shell.
     pub fn engine(&self) -> Option<PathBuf> {
         let shell = self.builds.shell.as_ref()?;
         (shell != BUILTIN).then(|| self.root.join(shell))
     }
 
-    /// Returns the options that decide which settings are read and where, apart from the root. The tree's settings cannot
-    /// give these.
+    /// Returns the options, other than the root, that determine which settings are read and from
+    /// where. The tree's settings cannot set these.
     pub(super) fn sources(&self) -> OptionValues {
         let mut values = OptionValues::new();
         for (key, is_set) in [("no-config", self.no_config), ("sandbox", self.sandbox)] {
@@ -103,7 +104,7 @@ impl Subject {
         values
     }
 
-    /// Returns the other options, apart from the root.
+    /// Returns the options other than the root and those in [`Self::sources`].
     pub(super) fn values(&self) -> Values {
         let mut builds = self.builds.clone();
         builds.shell = self.shell_name.clone().or(builds.shell);

@@ -1,4 +1,4 @@
-//! What all runs of one command share.
+//! The state shared by all runs of one command.
 
 use std::io;
 use std::sync::Arc;
@@ -13,24 +13,26 @@ use crate::outputs::EventsFile;
 use crate::plan::{Intent, Plan, plan};
 use crate::request::{Outputs, Request};
 
-/// The time between two looks for a signal.
+/// How often to check for a signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The size of the stack on which a run is planned: that of a main thread, since parsers of status files recurse.
+/// The stack size of the planning thread. It matches a main thread's, because the status file
+/// parsers are recursive.
 const STACK_BYTES: usize = 8 << 20;
 
-/// What all runs of one command share: the signals of the process, and the file of `--events`.
+/// The state shared by all runs of one command: the signal handler and the `--events` file.
 ///
-/// From its creation on, SIGINT, SIGTERM and SIGHUP no longer end the process. They end the run, and every later one.
+/// Once this is created, SIGINT, SIGTERM and SIGHUP no longer terminate the process. They stop the
+/// current run and every later one instead.
 pub struct RunContext {
-    /// The error is reported by each run.
+    /// The signal watch, or the error from setting up this context, which each run then reports.
     signals: Result<InterruptWatch, Arc<io::Error>>,
     pub(super) events: EventsFile,
 }
 
 impl RunContext {
-    /// Begins to catch signals. With `--events -`, whatever else is printed goes to standard error from now on.
+    /// Starts catching signals. With `--events -`, also redirects all other output to stderr.
     pub fn new(outputs: &Outputs) -> Self {
-        // The signals are never armed, so nothing asks for this exit code.
+        // The watch is never armed, so this exit code is never used.
         let signals = InterruptWatch::start(StopReason::signal_exit_code);
         match EventsFile::new(outputs) {
             Ok(events) => Self {
@@ -44,16 +46,17 @@ impl RunContext {
         }
     }
 
-    /// Returns the meaning of the signal that came, if one did.
+    /// Returns the stop reason for the signal that was received, if any.
     pub fn signal(&self) -> Option<StopReason> {
         self.signals.as_ref().ok()?.reason()
     }
 
-    /// As [`plan()`], but on another thread, so that a signal ends the wait at once: to list tests may take long, or for ever if their
-    /// server is gone. That thread then ends with the process.
+    /// Like [`plan()`], but runs on another thread so that a signal interrupts the wait
+    /// immediately. Listing tests can take a long time, or hang if their server is gone. After a
+    /// signal, the thread is abandoned until the process exits.
     ///
     /// # Errors
-    /// The signal, or why there is no plan.
+    /// Returns the signal that was received, or the planning error.
     pub fn plan(&self, request: &Request, intent: Intent) -> Result<Plan, Stop> {
         self.signals().map_err(RunError::Signals)?;
         request
@@ -70,13 +73,14 @@ impl RunContext {
             .name("plan".into())
             .stack_size(STACK_BYTES)
             .spawn(move || {
-                // After a signal, nobody waits for the plan.
+                // After a signal, the receiver is gone.
                 let _ = sender.send(plan(&request, intent));
             })
             .map_err(RunError::Thread)?;
         loop {
             let received = receiver.recv_timeout(POLL_INTERVAL);
-            // The signal comes first: Ctrl-C also ends a command that lists tests, whose error is only its consequence.
+            // Check for a signal first: Ctrl-C also kills a command that lists tests, and the
+            // resulting error is only a side effect.
             if let Some(reason) = self.signal() {
                 return Err(Stop::Signal(reason));
             }
@@ -84,7 +88,7 @@ impl RunContext {
                 Ok(planned) => return Ok(planned.map_err(RunError::Plan)?),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
-                    // The panic has printed its message.
+                    // The panic hook has already printed the message.
                     let _ = planner.join();
                     return Err(
                         RunError::Actors(flotilla_actors::RunError::Died("planning")).into(),
@@ -94,12 +98,13 @@ impl RunContext {
         }
     }
 
-    /// Returns the signals, or why the process has no descriptor or thread left for them.
+    /// Returns the signal watch, or the error if the process had no descriptor or thread left to
+    /// create it.
     pub(super) fn signals(&self) -> Result<InterruptWatch, Arc<io::Error>> {
         self.signals.clone()
     }
 
-    /// Waits for a signal, unless one came already.
+    /// Waits for a signal. Returns immediately if one was already received.
     pub(super) async fn signalled(&self) -> StopReason {
         loop {
             if let Some(reason) = self.signal() {

@@ -1,4 +1,5 @@
-//! Runs the tests of a plan: connects them with the actors, the other machines, the reporters and the history.
+//! Runs the tests of a plan by connecting it to the actors, the other machines, the reporters and
+//! the history.
 
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::Path;
@@ -11,13 +12,13 @@ use flotilla_messages::{
 };
 use flotilla_os::process::preparation::check_isolation;
 use flotilla_os::terminal::TypedKeys;
-use flotilla_report::{Console, Context, PassOn, random_order};
+use flotilla_report::{Console, Context, OutputForwarder, random_order};
 use flotilla_scheduler::Reruns;
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_suites::Conventions;
 
 use super::context::RunContext;
-use super::record::{RunError, RunRecord, Stop, tell_error};
+use super::record::{RunError, RunRecord, Stop, print_error};
 use super::reporting::{Reporting, Verdicts, outputs_in_tree, report_context};
 use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
@@ -27,7 +28,7 @@ use crate::plan::{HeaderParts, Plan, header, keeps_order};
 use crate::request::{CutOff, MAX_FAILURES, Outputs, Request};
 use crate::slots::local_slots;
 use crate::tree::engines::fixed_engines;
-use crate::tree::{environment, left_out};
+use crate::tree::{environment, omitted};
 
 /// The default number of failed tests above which none is rerun, as in V8.
 const MAX_RERUN: u64 = 100;
@@ -39,13 +40,13 @@ pub(super) struct Execution<'a> {
     pub request: &'a Request,
     pub context: &'a RunContext,
     pub plan: Plan,
-    /// When its planning began.
+    /// When planning started.
     pub begun: Instant,
 }
 
-/// Where the tests of a run can go.
+/// Where a run's tests can execute.
 struct Executors {
-    /// The number of tests that run at a time on this machine.
+    /// The number of tests that run concurrently on this machine.
     slots: usize,
     network: Network,
 }
@@ -54,7 +55,7 @@ impl Execution<'_> {
     /// Runs the tests, on this machine and on others, and writes all reports.
     ///
     /// # Errors
-    /// What ended the run before it had reporters.
+    /// Returns the signal or error that stopped the run before its reporters were created.
     pub(super) async fn run(mut self) -> Result<RunRecord, Stop> {
         let Self {
             request, context, ..
@@ -91,7 +92,7 @@ impl Execution<'_> {
             .network
             .withhold_outputs(&reporters.files, request);
 
-        // Without a reader, a run that writes nothing but the console is of no use to anybody.
+        // A run whose only output is the console is pointless once nobody is reading it.
         let writes_files =
             !reporters.files.is_empty() || shown.kept.is_some() || outputs.updates_expected;
         let stop = StopSource::Signals {
@@ -103,11 +104,12 @@ impl Execution<'_> {
         let (end, error) = match drive(options, cases, listeners, stop).await {
             Ok(end) => (self.with_cut_off(end), None),
             Err(error) => {
-                let end = reporters.break_off(error.to_string());
+                let end = reporters.abort(error.to_string());
                 if outputs.console.is_some() {
-                    tell_error(&error);
+                    print_error(&error);
                 }
-                // Actors that have not started yet would start while the system shuts down, and panic.
+                // Let pending actors start now. Otherwise they would start while the system shuts
+                // down, and panic.
                 actix_rt::task::yield_now().await;
                 (end, Some(error.into()))
             }
@@ -117,10 +119,10 @@ impl Execution<'_> {
         let finished = reporters.finish(end).await;
         let are_expected_now = finished.end.is_accepted && !writes_unread_list;
         let history = self.plan.for_run.history.take();
-        let is_history_sound = history.is_none_or(|history| history.close(are_expected_now));
+        let is_history_written = history.is_none_or(|history| history.close(are_expected_now));
         executors.network.close().await;
-        // The history and the record share a directory and a disk, so one message is enough.
-        if is_history_sound && let Some(why) = &finished.why_unrecorded {
+        // The history and the record share a directory and a disk, so one error message is enough.
+        if is_history_written && let Some(why) = &finished.why_unrecorded {
             notice!("runner: {why}");
         }
         Ok(RunRecord {
@@ -131,20 +133,20 @@ impl Execution<'_> {
         })
     }
 
-    /// Prints what comes before the tests, and returns the header.
+    /// Prints the notices that precede the tests, and returns the header.
     fn begin(&self) -> RunHeader {
         let products = &self.plan.products;
         let Some(console) = &self.request.outputs.console else {
             return header(products, HeaderParts::default());
         };
         if console.is_continued {
-            // The header, which has the seed of the order, is not printed again.
+            // The header is not printed again, so print the new shuffle seed separately.
             if let Some(seed) = products.shuffle() {
                 Console::monochrome().line(&random_order(seed));
             }
         } else if products.repeats().has_seeds() && !products.follows(Conventions::PASSES_SEED) {
             notice!(
-                "runner: warning: tests in trees of this age get no seed: all runs are the same"
+                "runner: warning: checkouts this old pass no seed to tests, so all runs are the same"
             );
         }
         let parts = HeaderParts {
@@ -171,7 +173,7 @@ impl Execution<'_> {
             && request.invocation.random_seed.is_none()
         {
             notice!(
-                "runner: warning: --remote-cache finds nothing without --random-seed: each run has a new seed"
+                "runner: warning: --remote-cache never hits without --random-seed: each run has a new seed"
             );
         }
         network.listen()?;
@@ -179,7 +181,8 @@ impl Execution<'_> {
         Ok(Executors { slots, network })
     }
 
-    /// Returns all that get the events of the run. The history comes after the reporters, so that people do not wait for it.
+    /// Returns all receivers of the run's events. The history is after the reporters, so that it
+    /// does not delay the console.
     fn listeners(
         &self,
         reporters: &Reporters<'_>,
@@ -203,7 +206,8 @@ impl Execution<'_> {
         listeners
     }
 
-    /// Returns the end of the run. A repetition that the time cuts short lacks nothing: all its tests have passed before.
+    /// Adjusts the end of the run: a repetition that runs out of time is not incomplete, because
+    /// all its tests have already passed.
     fn with_cut_off(&self, mut end: RunEnd) -> RunEnd {
         let summary = &mut end.summary;
         if self.request.policy.cut_off == CutOff::Repetition
@@ -214,7 +218,7 @@ impl Execution<'_> {
         end
     }
 
-    /// Returns how each executor runs tests.
+    /// Returns the settings with which every executor runs tests.
     fn exec_settings(&self, shown: &Context) -> ExecSettings {
         let Request {
             invocation,
@@ -229,7 +233,8 @@ impl Execution<'_> {
                 Some(0) => usize::MAX,
                 cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
             },
-            // The expected file of a test that should fail may be out of date.
+            // Keep the output when updating, because even a test with the expected outcome may have
+            // a stale expected file.
             keep_passing_output: shown.shows.passed
                 || shown.shows.known
                 || outputs.updates_expected,
@@ -242,7 +247,7 @@ impl Execution<'_> {
         }
     }
 
-    /// Returns the options of the actors that run the tests.
+    /// Returns the options for the actors that run the tests.
     fn options(
         &self,
         outputs: &Outputs,
@@ -269,7 +274,7 @@ impl Execution<'_> {
             .as_ref()
             .is_some_and(|console| console.no_capture)
         {
-            viewer = Some(Arc::new(PassOn::new(!request.subject.sandbox)));
+            viewer = Some(Arc::new(OutputForwarder::new(!request.subject.sandbox)));
         }
         RunOptions {
             root: plan.root.clone(),
@@ -308,7 +313,7 @@ impl Execution<'_> {
             total_timeout: policy
                 .total_timeout
                 .map(|limit| limit.saturating_sub(self.begun.elapsed())),
-            omissions: left_out::omissions(products, &request.selection, &plan.selectors),
+            omissions: omitted::omissions(products, &request.selection, &plan.selectors),
             unsorted: keeps_order(request),
             history: for_run.history.as_ref().map(History::known),
 
@@ -324,7 +329,8 @@ impl Execution<'_> {
     }
 }
 
-/// Whether serial tests get network namespaces. If they were asked for and cannot be had, a warning says so.
+/// Whether serial tests run in separate network namespaces. Warns if that was requested but is
+/// unavailable.
 fn isolates_serial(request: &Request, program: &Path) -> bool {
     if !request.invocation.node.isolate_network {
         return false;

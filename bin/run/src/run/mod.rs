@@ -1,4 +1,4 @@
-//! Plans a request, runs its tests, and brings every run to the same end.
+//! The entry points that plan a request, run its tests and write its reports, however the run ends.
 
 mod context;
 mod execution;
@@ -14,20 +14,20 @@ use flotilla_report::Console;
 
 pub use self::context::RunContext;
 use self::execution::Execution;
-pub use self::record::{RunError, RunRecord, Stop, tell_error};
+pub use self::record::{RunError, RunRecord, Stop, print_error};
 use crate::outputs::discard_old;
 use crate::plan::{Intent, Plan, PlanError};
 use crate::request::{CutOff, Request};
 
-/// Plans a request, runs its tests and writes all its reports. Must be called on the main thread, outside of any actix
-/// `System`.
+/// Plans a request, runs its tests and writes all its reports. Must be called on the main thread,
+/// outside of any actix `System`.
 ///
-/// This cannot fail: an error or a signal before the first test has a record and reports too.
+/// This cannot fail: even an error or a signal before the first test produces a record and reports.
 pub fn run(request: &Request, context: &RunContext) -> RunRecord {
     run_observed(request, context, &mut |_| ())
 }
 
-/// As [`run()`], but shows the plan to `observer` before the first test starts.
+/// Like [`run()`], but passes the plan to `observer` before the first test starts.
 pub fn run_observed(
     request: &Request,
     context: &RunContext,
@@ -53,24 +53,25 @@ pub fn run_observed(
             RunEnd::unstarted(reason, begun.elapsed(), None),
             true,
         ),
-        Err(Stop::Error(error)) => end_at_error(request, context, error, begun),
+        Err(Stop::Error(error)) => finish_with_error(request, context, error, begun),
     }
 }
 
-/// Ends a run that is refused before it is planned, with this error and exit code. `request` is what is known of it.
+/// Finishes a run that is rejected before planning, with this error and exit code. `request` may be
+/// incomplete.
 pub fn refuse(
     request: &Request,
     context: &RunContext,
     error: &dyn std::fmt::Display,
     exit_code: ExitCode,
 ) -> RunRecord {
-    tell_error(error);
+    print_error(error);
     let stopped = StopReason::CouldNotStart { exit_code };
     let end = RunEnd::unstarted(stopped, std::time::Duration::ZERO, Some(error.to_string()));
     unstarted::finish(request, context, end, true)
 }
 
-fn end_at_error(
+fn finish_with_error(
     request: &Request,
     context: &RunContext,
     error: RunError,
@@ -79,20 +80,20 @@ fn end_at_error(
     let elapsed = begun.elapsed();
     let policy = &request.policy;
     let is_out_of_time = policy.total_timeout.is_some_and(|limit| elapsed >= limit);
-    let is_told = request.outputs.console.is_some();
+    let has_console = request.outputs.console.is_some();
     let end = match &error {
         RunError::Plan(PlanError::NothingToRerun) => {
             RunEnd::unstarted(StopReason::NothingToRerun, elapsed, None)
         }
-        // The total timeout has ended the command that lists the tests.
+        // The total timeout killed the command that lists the tests.
         RunError::Plan(PlanError::Open(_))
             if is_out_of_time && policy.cut_off == CutOff::Repetition =>
         {
             RunEnd::unstarted(StopReason::NoTimeLeft, elapsed, None)
         }
         _ => {
-            if is_told {
-                tell_error(&error);
+            if has_console {
+                print_error(&error);
             }
             let stopped = StopReason::CouldNotStart {
                 exit_code: error.exit_code(),
@@ -100,10 +101,10 @@ fn end_at_error(
             RunEnd::unstarted(stopped, elapsed, Some(error.to_string()))
         }
     };
-    // If the tests have no scores, the file was never meant to be replaced by them.
+    // If the tests have no scores, leave the `--conformance` file untouched.
     let has_scores = !matches!(error, RunError::Plan(PlanError::NoConformance));
     let record = unstarted::finish(request, context, end, has_scores);
-    if is_told && record.end.summary.stopped == Some(StopReason::NothingToRerun) {
+    if has_console && record.end.summary.stopped == Some(StopReason::NothingToRerun) {
         Console::monochrome().line(&error.to_string());
     }
     RunRecord {

@@ -1,4 +1,4 @@
-//! What came of a run.
+//! The result of a run.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,16 +13,17 @@ use crate::plan::PlanError;
 use crate::request::{ProgramError, SelectionSnapshot};
 use crate::slots::TooFewDescriptors;
 
-/// What came of a run, however it ended. Its reports say the same.
+/// The result of a run, however it ended. It is consistent with the run's reports.
 #[derive(Debug)]
 pub struct RunRecord {
-    /// The counts, the tests without a verdict, and what the run lacks.
+    /// The counts, the tests without a verdict, and the reasons why the run is incomplete.
     pub end: RunEnd,
-    /// What kept the run from starting, or broke it off. The conclusion has its text.
+    /// The error that prevented the run from starting or aborted it. The conclusion includes its
+    /// message.
     pub error: Option<RunError>,
-    /// The verdict of each test, if [the request asks for that](crate::request::Outputs::keeps_reports).
+    /// The verdict of each test, if [requested](crate::request::Outputs::keeps_reports).
     pub reports: Vec<TestReport>,
-    /// What the selection has learnt from earlier runs, if the run got as far as its tests.
+    /// The snapshot that the selection was based on, if the run reached the point of running tests.
     pub snapshot: Option<Arc<SelectionSnapshot>>,
     /// The number under which the run is recorded.
     pub number: Option<u64>,
@@ -42,13 +43,13 @@ impl RunRecord {
         }
     }
 
-    /// Returns what the run amounts to, with the exit code of the process.
+    /// Returns the overall result of the run, including the process's exit code.
     pub fn conclusion(&self) -> Conclusion {
         self.end.conclusion()
     }
 }
 
-/// Why a run could not start, or broke off.
+/// Why a run could not start or was aborted.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The tests cannot be selected.
@@ -60,28 +61,29 @@ pub enum RunError {
     /// This program cannot start its helper processes.
     #[error(transparent)]
     Program(#[from] ProgramError),
-    /// The process has no descriptor or thread left.
+    /// The process is out of file descriptors or threads.
     #[error("cannot catch signals: {0}")]
     Signals(#[source] Arc<io::Error>),
-    /// The process has no thread left.
+    /// The process cannot spawn another thread.
     #[error("cannot start a thread for listing: {0}")]
     Thread(#[source] io::Error),
-    /// The process has too few descriptors for a test.
+    /// The process has too few file descriptors to run a test.
     #[error(transparent)]
     Slots(#[from] TooFewDescriptors),
-    /// The settings of other machines cannot be followed.
+    /// The settings for other machines are invalid.
     #[error(transparent)]
     Executors(#[from] ExecutorsError),
     /// Only other machines can run some tests, and there are none.
     #[error(transparent)]
     NoExecutors(#[from] NoExecutors),
-    /// The actors have broken the run off.
+    /// The actors aborted the run.
     #[error(transparent)]
     Actors(#[from] flotilla_actors::RunError),
 }
 
 impl RunError {
-    /// Tells errors that the user can mend on the command line from those of the tree or the machine.
+    /// Returns the exit code, which distinguishes errors that the user can fix on the command line
+    /// from problems with the tree or the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Plan(error) => error.exit_code(),
@@ -96,10 +98,10 @@ impl RunError {
     }
 }
 
-/// What ends a run before its first test.
+/// What stops a run before its first test.
 #[derive(Debug)]
 pub enum Stop {
-    /// A signal with this meaning.
+    /// A signal, with the corresponding stop reason.
     Signal(StopReason),
     /// An error.
     Error(RunError),
@@ -111,8 +113,8 @@ impl<E: Into<RunError>> From<E> for Stop {
     }
 }
 
-/// Prints an error that ends a command.
-pub fn tell_error(error: &dyn std::fmt::Display) {
+/// Prints a fatal error.
+pub fn print_error(error: &dyn std::fmt::Display) {
     let text = error.to_string();
     let hint = if flotilla_os::is_about_thread_limit(&text) {
         flotilla_os::THREAD_LIMIT

@@ -1,4 +1,4 @@
-//! The reporters of a run whose tests are known.
+//! Sets up the reporters for a run that has been planned.
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -22,9 +22,10 @@ use crate::outputs::{
 };
 use crate::plan::Plan;
 use crate::request::{ConsoleOutput, Outputs, Request};
-use crate::tree::left_out::{self, LeftOut};
+use crate::tree::omitted::{self, OmittedReporter};
 
-/// Returns the outputs with the effects of `--quiet`, if it is given or the tree asks for it.
+/// Returns the outputs with `--quiet` applied, if it was given or one of the tree's quiet variables
+/// is set.
 pub(super) fn outputs_in_tree(request: &Request, products: &Products) -> Outputs {
     let mut outputs = request.outputs.clone();
     let Some(console) = &mut outputs.console else {
@@ -54,7 +55,7 @@ fn is_on(variable: &str, request: &Request) -> bool {
         .any(|off| value.eq_ignore_ascii_case(off))
 }
 
-/// Returns the data that reporters need to show failures. `program` is this one.
+/// Returns the data that reporters need to show failures. `program` is the current executable.
 pub(super) fn report_context(
     request: &Request,
     console: &ConsoleOutput,
@@ -70,8 +71,8 @@ pub(super) fn report_context(
     let writes_list = request.outputs.reports.write_expectations.is_some();
     let (mut shows, reported) = shown(console, plan.products.repeats(), writes_list);
     shows.known |= is_brief(console) && !writes_list && names_one_file(plan);
-    // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
-    let shell = if has_suite(&left_out::test_root(subject), "shell") {
+    // People read this command, so use the short form unless `shell` is also the name of a suite.
+    let shell = if has_suite(&omitted::test_root(subject), "shell") {
         helper_commands::SHELL
     } else {
         "shell"
@@ -101,12 +102,13 @@ pub(super) fn report_context(
                 .as_ref()
                 .map(|dir| dir.join("failed")),
         ),
-        again: request.again_words(program),
-        again_env: request.deciding_variables(),
+        again: request.reproduce_args(program),
+        again_env: request.result_affecting_variables(),
         updates_expected: request.outputs.updates_expected,
         test_command: request.test_command(&[]),
         update_command: request.update_command().unwrap_or_default(),
-        // New lists would soon displace the one that the user is working on.
+        // With `--test-list`, write no lists: they would soon evict the one that the user is
+        // working on.
         cause_lists: match selection.test_list {
             None => environment.cause_lists(),
             Some(_) => None,
@@ -119,7 +121,7 @@ pub(super) fn report_context(
     }
 }
 
-/// Whether the user has asked for a single test file, and so wants to see it fail even if that is expected.
+/// Whether the user selected a single test file, and therefore wants to see even a known failure.
 fn names_one_file(plan: &Plan) -> bool {
     if plan.selectors.len() != 1 {
         return false;
@@ -128,14 +130,14 @@ fn names_one_file(plan: &Plan) -> bool {
     HashSet::<String>::from_iter(names).len() == 1
 }
 
-/// What the reporters of a run are made from.
+/// The inputs for creating a run's reporters.
 pub(super) struct Reporting<'a> {
     pub request: &'a Request,
-    /// The outputs of the request, as the tree has them.
+    /// The request's outputs, adjusted for the tree.
     pub outputs: &'a Outputs,
     pub plan: &'a Plan,
     pub context: &'a Context,
-    /// The number of tests that run at a time on this machine.
+    /// The number of tests that run concurrently on this machine.
     pub slots: usize,
 }
 
@@ -143,7 +145,8 @@ impl<'a> Reporting<'a> {
     /// Creates the reporters for these tests, and starts the log.
     ///
     /// # Errors
-    /// A report cannot be written. That is better known before the run than after it.
+    /// Fails if a report cannot be written, so that the user finds out before the run rather than
+    /// after it.
     pub(super) fn start(
         &self,
         cases: Arc<dyn Cases>,
@@ -168,7 +171,7 @@ impl<'a> Reporting<'a> {
             let coverage_dir = plan.options.v8.sancov_dir.clone();
             reporters.add(
                 Stage::Live,
-                LeftOut {
+                OmittedReporter {
                     tree: Arc::clone(products),
                     coverage_dir,
                     is_verbose: outputs.is_verbose(),
@@ -181,7 +184,7 @@ impl<'a> Reporting<'a> {
             reporters.add(Stage::Live, WarmGuard(warming.clone()));
         }
         reporters.add_summary(self.rerun());
-        // The list comes first, so that no log can take its file and empty it.
+        // Register the list first, so that no log can claim its file and truncate it.
         reporters.add_expectations(Some((products, &request.subject)));
         reporters.add_reports();
         reporters.add_logs(products.follows(Conventions::WRITES_LOGS));
@@ -206,7 +209,8 @@ impl<'a> Reporting<'a> {
         Ok(reporters)
     }
 
-    /// Returns how to run the failed tests again. Only the history can tell which they were.
+    /// Returns the command that reruns the failed tests. It requires the history, which records
+    /// which tests failed.
     fn rerun(&self) -> Option<Rerun> {
         if self.plan.for_run.history.is_none() || !self.outputs.history {
             return None;
@@ -214,7 +218,7 @@ impl<'a> Reporting<'a> {
         Some(self.request.rerun_command())
     }
 
-    /// Returns what counts passed tests by their labels, if they have any.
+    /// Returns the scorer that counts passed tests by label, if the tests have labels.
     fn scorer(&self) -> Option<Scorer> {
         let products = Arc::clone(&self.plan.products);
         let scoring = products.scoring()?;
@@ -246,7 +250,7 @@ impl<'a> Reporting<'a> {
             by_subtest: products.scoring() == Some(Scoring::BySubtest),
             ..context.recorded_in(run_info(request, &plan.selectors))
         };
-        // Each shard reruns its own failures.
+        // In a rerun, each shard runs its own failures, so there is no common list to compare.
         if let Some(shard) = &mut info.shard
             && plan.rerun.is_none()
         {
@@ -270,7 +274,7 @@ impl<'a> Reporting<'a> {
     }
 }
 
-/// A reporter that keeps the verdict of each test. Clones share them.
+/// A reporter that collects the verdict of each test. Clones share the collection.
 #[derive(Clone, Default)]
 pub(super) struct Verdicts(pub Rc<RefCell<Vec<TestReport>>>);
 
@@ -282,7 +286,8 @@ impl Reporter for Verdicts {
     }
 }
 
-/// A reporter that ends warm running on all machines at the first difference, and warns if it had no effect.
+/// A reporter that disables warm mode on all machines at the first mismatch with a cold run, and
+/// warns if warm mode had no effect.
 struct WarmGuard(Warming);
 
 impl Reporter for WarmGuard {
@@ -297,12 +302,12 @@ impl Reporter for WarmGuard {
         }
         if let EventKind::RunFinished(end) = &event.kind
             && end.summary.counts.warm == 0
-            // The summary explains these.
+            // The summary already explains these cases.
             && end.summary.stopped.is_none()
             && !self.0.has_ended()
             && self.0.is_typed
         {
-            notice!("runner: warning: --warm has saved nothing: no verdict is from a warm engine");
+            notice!("runner: warning: --warm had no effect: no result came from a warm engine");
         }
     }
 }

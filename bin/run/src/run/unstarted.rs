@@ -1,7 +1,9 @@
-//! A run that ends before its first test starts: by a signal, by an error, or because nothing is to be done.
+//! Finishes a run that stops before its first test: because of a signal or an error, or because
+//! there is nothing to do.
 //!
-//! Such a run writes its reports all the same. Otherwise, the files and the record of an earlier run would pass for its own.
-//! Only the list of `--write-expectations` stays as it was, since no test has said anything new.
+//! Such a run still writes its reports; otherwise the files and record of an earlier run would be
+//! mistaken for this run's. Only the `--write-expectations` list is left unchanged, since there are
+//! no new results.
 
 use std::sync::Arc;
 
@@ -15,7 +17,8 @@ use crate::outputs::{Recording, Reporters, Stage, report_files, reserve_list, ru
 use crate::plan::TreeSetup;
 use crate::request::Request;
 
-/// Writes the reports of a run with this end. The files of `--conformance` are among them if it `has_scores`.
+/// Writes the reports for a run that stopped with `end`, including the `--conformance` files if
+/// `has_scores`.
 pub(super) fn finish(
     request: &Request,
     context: &RunContext,
@@ -26,7 +29,7 @@ pub(super) fn finish(
     let mut files = report_files(request);
     reserve_list(outputs, &mut files);
     let report_context = Context::new(request.root());
-    // The run has not got as far as its tree, so it has no tests.
+    // The run never opened its tree, so it has no tests.
     let cases = Arc::new(RecordedCases::default());
     let mut reporters = Reporters::new(outputs, &report_context, cases.clone(), files);
     reporters.add_reports();
@@ -40,7 +43,7 @@ pub(super) fn finish(
     {
         reporters.add(Stage::Console, Tap::new(Console::monochrome()));
     }
-    // All other ends have a line of their own.
+    // Every other stop reason prints its own message.
     if matches!(
         end.summary.stopped,
         Some(StopReason::Interrupted | StopReason::Terminated)
@@ -48,14 +51,15 @@ pub(super) fn finish(
         reporters.add_summary(None);
     }
 
-    // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.
-    let has_no_news = matches!(
+    // A run that stops at a usage error, such as a misspelt name, or that has nothing to do should
+    // not become the `last` run, unless it has overwritten the previous run's reports.
+    let is_uninteresting = matches!(
         end.conclusion().exit_code,
         ExitCode::Usage | ExitCode::Success
     );
     let has_files =
         !reporters.files.is_empty() || outputs.live.events.is_some() || outputs.live.html.is_some();
-    let store = if has_no_news && !has_files {
+    let store = if is_uninteresting && !has_files {
         None
     } else {
         store(request)
@@ -75,9 +79,9 @@ pub(super) fn finish(
         secrets: request.secrets(),
     });
 
-    // One file that cannot be written is no reason to leave the others as they are.
+    // Write the other files even if one of them cannot be written.
     for error in &reporters.errors {
-        // The error that ended the run is printed already, and in the conclusion.
+        // The error that stopped the run has already been printed and is part of the conclusion.
         if end.cause != Some(error.to_string()) {
             notice!("runner: {error}");
             reporters.files.delivery.lose(error);

@@ -1,16 +1,16 @@
-//! The versions of the engine and of the suite that belong to a run's scores.
+//! Determines the engine and suite versions to report with a run's conformance scores.
 
 use std::path::Path;
 
 use flotilla_report::record::Versions;
 use flotilla_suites::{Scoring, is_test262};
 
-use crate::engine_version::{ask, version_args};
+use crate::engine_version::{query_version, version_args};
 use crate::plan::Plan;
 use crate::request::Request;
 use crate::tree::repository::checked_out;
 
-/// Returns the versions that belong to the scores of a run, as far as they are known.
+/// Returns the versions to report with a run's scores, as far as they are known.
 pub(super) fn versions(request: &Request, plan: &Plan) -> Versions {
     let Some(scoring) = plan.products.scoring() else {
         return Versions::default();
@@ -23,13 +23,14 @@ pub(super) fn versions(request: &Request, plan: &Plan) -> Versions {
         Scoring::ByFeature | Scoring::ByModule => Some(Path::new("")),
     };
     let mut versions = Versions::default();
-    // The commit of a repository that merely contains a copy of the suite is not that of the suite.
+    // If the suite is only a copy inside another repository, that repository's commit is not the
+    // suite's.
     if let Some(checkout) = checkout.map(|dir| root.join(dir))
         && checkout.join(".git").exists()
     {
         versions.suite = checked_out(&checkout);
     }
-    // Shards are scored once they are merged.
+    // Shards are scored once they are merged, so each must record the engine's version.
     if !request.outputs.reports.conformance.is_empty() || request.selection.shard.is_some() {
         versions.engine = engine_version(request, plan);
     }
@@ -44,7 +45,7 @@ fn engine_version(request: &Request, plan: &Plan) -> Option<String> {
     let program = plan.products.programs().into_iter().next()?;
     let path = program.clone().into_path()?.resolve(&plan.root);
     let runner = plan.options.listings.runner.as_deref()?;
-    match ask(runner, path.as_ref(), &args) {
+    match query_version(runner, path.as_ref(), &args) {
         Ok(answer) if answer.exit.success() => answer.text.lines().next().map(String::from),
         other => {
             log::debug!("the engine has no version: {other:?}");

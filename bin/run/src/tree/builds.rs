@@ -10,18 +10,18 @@ use crate::request::Builds;
 
 /// Where V8's `gn` puts builds (V8 9.2 `base_runner.py`).
 const OUT_GN: &str = "out.gn";
-/// Where builds are by default.
+/// The default build directory.
 const OUT: &str = "out";
 /// The file that describes a build.
 const CONFIG: &str = "v8_build_config.json";
 
-/// Why the requested builds cannot be chosen.
+/// Why the requested builds cannot be selected.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum BuildsError {
-    /// A value of `--arch-and-mode` is not like x64.release.
+    /// An `--arch-and-mode` value is not of the form x64.release.
     #[error("invalid value '{0}' for --arch-and-mode: expected ARCH.MODE, such as x64.release")]
     ArchAndMode(String),
-    /// A list with nothing between two commas.
+    /// A comma-separated list contains an empty name.
     #[error("invalid value '{value}' for {option}: a name is empty")]
     Empty {
         /// The option.
@@ -29,10 +29,10 @@ pub enum BuildsError {
         /// The option's value.
         value: String,
     },
-    /// `--buildbot` without a name for the directory.
+    /// `--buildbot` was given without a mode to name the directory.
     #[error("--buildbot needs --mode, which names the build directory")]
     NoMode,
-    /// `--gn`, but the directory has no build.
+    /// `--gn` was given, but the directory contains no build.
     #[error("no build in {} (--gn)", .0.display())]
     NoGn(PathBuf),
     /// One of several products has no build.
@@ -40,13 +40,14 @@ pub enum BuildsError {
     Missing {
         /// The product's label, such as x64.release.
         product: String,
-        /// The directory where it should be.
+        /// The directory where the build was expected.
         outdir: PathBuf,
     },
 }
 
 impl BuildsError {
-    /// Tells a mistake on the command line from a fault of the tree.
+    /// Returns the exit code, which distinguishes a mistake on the command line from a problem with
+    /// the tree.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::ArchAndMode(_) | Self::Empty { .. } | Self::NoMode | Self::NoGn(_) => {
@@ -57,7 +58,7 @@ impl BuildsError {
     }
 }
 
-/// The options that choose one build to test.
+/// The options that select one build to test.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Choice {
     arch: Option<String>,
@@ -67,7 +68,7 @@ pub struct Choice {
 }
 
 impl Choice {
-    /// The options of this build's tree.
+    /// Returns `options` adjusted for this build.
     pub fn apply(&self, options: &Options) -> Options {
         let mut options = options.clone();
         options.arch.clone_from(&self.arch);
@@ -88,7 +89,8 @@ impl Choice {
     }
 }
 
-/// Returns the builds to test, in V8's order: all modes of the first architecture, then those of the second.
+/// Returns the builds to test, in V8's order: all modes of the first architecture, then those of
+/// the second.
 ///
 /// # Errors
 /// [`BuildsError`] for invalid values, and for `--gn` if there is no build.
@@ -128,7 +130,7 @@ pub fn choose(builds: &Builds, root: &ReadRoot) -> Result<Vec<Choice>, BuildsErr
     Ok(choices)
 }
 
-/// An architecture and a mode, as far as they are named.
+/// An architecture and a mode, each of which may be unspecified.
 type ArchAndMode = (Option<String>, Option<String>);
 
 fn archs_with_modes(builds: &Builds) -> Result<Vec<ArchAndMode>, BuildsError> {
@@ -152,7 +154,8 @@ fn archs_with_modes(builds: &Builds) -> Result<Vec<ArchAndMode>, BuildsError> {
     Ok(pairs)
 }
 
-/// Checks that a build exists, if several were chosen: the built-in shell does not replace any of them.
+/// Checks that one of several selected builds exists, since the built-in shell is no substitute for
+/// any of them.
 ///
 /// # Errors
 /// [`BuildsError::Missing`], with the build's label.
@@ -167,7 +170,7 @@ pub fn check(choice: &Choice, tree: &Tree, options: &Options) -> Result<(), Buil
     })
 }
 
-/// The names of a comma-separated list; one `None` if there is no list.
+/// Splits a comma-separated list. Returns a single `None` if there is no list.
 fn list(option: &'static str, value: Option<&str>) -> Result<Vec<Option<String>>, BuildsError> {
     let Some(value) = value else {
         return Ok(vec![None]);
@@ -185,7 +188,7 @@ fn list(option: &'static str, value: Option<&str>) -> Result<Vec<Option<String>>
         .collect())
 }
 
-/// The directories of a comma-separated list; a directory whose own name has commas counts as one.
+/// Splits a comma-separated list of directories, unless the whole value is an existing directory.
 fn outdirs(value: Option<&Path>, root: &Path) -> Result<Vec<Option<PathBuf>>, BuildsError> {
     let Some(value) = value else {
         return Ok(vec![None]);
@@ -269,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_list_is_refused() {
+    fn an_invalid_list_is_rejected() {
         let refused = |builds: Builds, arch: &str| {
             let builds = Builds {
                 arch: Some(arch.into()),

@@ -1,4 +1,4 @@
-//! The files of the programs that run tests.
+//! Locates the executables that run tests.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use flotilla_suites::{Products, suite_of_file};
 
 use crate::request::Request;
 
-/// Returns the absolute path of a program of tests; `None` if there is no such file.
+/// Returns the absolute path of a test program, or `None` if the file does not exist.
 pub fn program_file(program: &Program, request: &Request) -> Option<PathBuf> {
     let root = &request.subject.root;
     let file = match program {
@@ -18,7 +18,7 @@ pub fn program_file(program: &Program, request: &Request) -> Option<PathBuf> {
     Some(file).filter(|file| file.is_file())
 }
 
-/// Returns the engines of these tests, apart from those that a setup command may build.
+/// Returns the engines for these tests, except those that a setup command may build.
 pub fn fixed_engines(products: &Products, request: &Request) -> Vec<PathBuf> {
     let root: &Path = &request.subject.root;
     let mut engines = Vec::new();
@@ -35,23 +35,23 @@ pub fn fixed_engines(products: &Products, request: &Request) -> Vec<PathBuf> {
     engines
 }
 
-/// Whether a path is that of a program outside every suite.
+/// Whether a path is an executable that is not inside any suite.
 pub fn is_loose_program(path: &Path) -> bool {
     path.is_file() && has_execute_bit(path) && suite_of_file(path).is_none()
 }
 
-/// One of TESTS is a program that has no tests.
+/// A TESTS argument is a program that contains no tests.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{program} is no GoogleTest binary, as it lacks that library's option names\n    \
+    "{program} is not a GoogleTest binary: it lacks that library's option names\n    \
      to test it as an engine: --shell {program}\n    \
      to describe its tests: see 'runner help suites'",
     program = .0.display()
 )]
-pub struct NoGoogleTest(PathBuf);
+pub struct NotGoogleTest(PathBuf);
 
-impl NoGoogleTest {
-    /// Finds a program among TESTS that have turned out to select nothing.
+impl NotGoogleTest {
+    /// Finds an executable among TESTS arguments that selected nothing.
     pub fn among(tests: &[impl AsRef<Path>]) -> Option<Self> {
         let program = tests
             .iter()

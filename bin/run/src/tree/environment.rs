@@ -1,4 +1,4 @@
-//! The environment of tests.
+//! The environment variables that tests run with.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -9,8 +9,8 @@ use flotilla_suites::EnvironmentRules;
 
 use crate::request::Request;
 
-/// The variables by which GoogleTest would list or run fewer tests, or hide what they did. Those of Bazel are among
-/// them: `runner` may itself be a test of Bazel.
+/// The variables that would make GoogleTest list or run fewer tests, or hide their output. Bazel's
+/// are included, because `runner` may itself run as a Bazel test.
 const GOOGLE_TEST_VARIABLES: [&str; 12] = [
     "GTEST_BRIEF",
     "GTEST_COLOR",
@@ -26,19 +26,18 @@ const GOOGLE_TEST_VARIABLES: [&str; 12] = [
     "TEST_PREMATURE_EXIT_FILE",
 ];
 
-/// The start of the variables that are settings of the runner. They may hold tokens.
+/// The prefix of the variables that hold runner settings, which may include tokens.
 const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
-/// The rules for commands that list tests.
+/// The environment rules for commands that list tests.
 pub const LISTING_RULES: EnvironmentRules = EnvironmentRules {
     keeps_lang: true,
     halts_ubsan: false,
 };
 
-/// The environment of every test: this process's, without the variables of GoogleTest, as the
-/// runner itself chooses the tests, without `FLOTILLA_RUNNER__*`, and without the secret of `--listen`.
-/// Unless it is kept, LANG is English (V8 9.2
-/// `base_runner.py`).
+/// Returns the environment for every test. This is the process's environment without the GoogleTest
+/// variables (the runner selects the tests itself), `FLOTILLA_RUNNER__*` and the `--listen` secret.
+/// Unless `rules` preserve it, LANG is set to English (V8 9.2 `base_runner.py`).
 pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, OsString)> {
     let is_removed = |name: &OsString| {
         GOOGLE_TEST_VARIABLES.iter().any(|removed| name == removed)
@@ -68,7 +67,8 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
     env
 }
 
-/// Whether a variable affects the output of tests or of sanitizers. These reach peers and the sandbox without `--env`.
+/// Whether a variable affects the output of tests or sanitizers. Such variables are passed to peers
+/// and the sandbox without `--env`.
 pub fn affects_output(name: &str) -> bool {
     name.starts_with("LC_")
         || name.ends_with("SAN_OPTIONS")
@@ -76,7 +76,8 @@ pub fn affects_output(name: &str) -> bool {
         || ["LANG", "TZ"].contains(&name)
 }
 
-/// The variables that tests on peers get: those that [affect their output](affects_output), and those of `--env`.
+/// Returns the variables to pass to tests on peers: those that [affect their
+/// output](affects_output), and those listed with `--env`.
 pub fn for_peers(request: &Request, rules: EnvironmentRules) -> Vec<(String, String)> {
     let is_sent =
         |name: &str| affects_output(name) || request.machines.env.iter().any(|asked| asked == name);
@@ -86,13 +87,14 @@ pub fn for_peers(request: &Request, rules: EnvironmentRules) -> Vec<(String, Str
     let env = for_tests(request, rules).into_iter().filter_map(text);
     let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
     if !env.iter().any(|(name, _)| name == "LANG") {
-        // A peer has a default, which an empty value replaces.
+        // An empty value overrides the peer's default.
         env.push(("LANG".into(), String::new()));
     }
     env
 }
 
-/// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.
+/// Returns the directories in LD_LIBRARY_PATH. Relative paths are resolved against the root, where
+/// tests run.
 pub fn library_path(request: &Request) -> Vec<PathBuf> {
     let root = &request.subject.root;
     let value = request

@@ -1,4 +1,5 @@
-//! Guesses which files a test needs besides those that it declares. The paths that come of it need not exist.
+//! Guesses which files a test needs beyond those that it declares. The resulting paths may not
+//! exist.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -11,8 +12,9 @@ use flotilla_os::ReadRoot;
 /// The number of bytes at the start of a script that are searched.
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
 
-/// Returns the absolute paths that the command of a test may name, also in its variables and its setup command. Any word
-/// may be one, as in `sh tools/harness.sh`, and so may the value in `--harness=tools/a.js`.
+/// Returns the absolute paths that a test's command may refer to, including in its environment
+/// variables and setup command. Any argument can be a path, as in `sh tools/harness.sh`, and so can
+/// the value in `--harness=tools/a.js`.
 pub fn in_command(case: &TestCase, root: &Path) -> BTreeSet<PathBuf> {
     let mut words: Vec<String> = named_files(case).cloned().collect();
     words.extend(case.relative_argv());
@@ -30,8 +32,8 @@ pub fn in_command(case: &TestCase, root: &Path) -> BTreeSet<PathBuf> {
     paths
 }
 
-/// Returns the absolute paths that the text of a script may name: each word with a slash, from the root and from the
-/// script's directory.
+/// Returns the absolute paths that a script may refer to: each word that contains a slash, resolved
+/// against both the root and the script's directory.
 pub fn in_script(script: &Path, root: &ReadRoot) -> BTreeSet<PathBuf> {
     let mut bytes = Vec::new();
     let read = root

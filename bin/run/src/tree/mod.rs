@@ -1,9 +1,10 @@
-//! The tree of a request: its root, its builds and engines, the environment of its tests, and what it lacks.
+//! The tree that a request refers to: its root, its builds and engines, the environment for its
+//! tests, and any missing suites or programs.
 
 pub mod builds;
 pub mod engines;
 pub mod environment;
-pub mod left_out;
 pub mod mentions;
+pub mod omitted;
 pub mod preparation;
 pub mod repository;

@@ -1,4 +1,5 @@
-//! What some options need of the machine before a test runs: Valgrind's script, and directories.
+//! Checks and prepares what some options need before tests run: the Valgrind script, and
+//! directories.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -13,12 +14,12 @@ use crate::request::Invocation;
 /// V8's script that runs a command under Valgrind and fails on leaks (V8 3 to 6).
 const RUN_VALGRIND: &str = "tools/run-valgrind.py";
 
-/// Why an option cannot be followed on this machine.
+/// Why an option cannot be used on this machine.
 #[derive(Debug, thiserror::Error)]
 pub enum PreparationError {
     /// The tree has no script for Valgrind.
     #[error(
-        "--valgrind needs {RUN_VALGRIND}, which the tree lacks; use --command-prefix='valgrind \
+        "--valgrind needs {RUN_VALGRIND}, which is not in this checkout\nhelp: use --command-prefix='valgrind \
          --error-exitcode=1' instead"
     )]
     Valgrind,
@@ -28,7 +29,7 @@ pub enum PreparationError {
     /// The directory for coverage does not exist.
     #[error("invalid --sancov-dir: {} does not exist", .0.display())]
     CoverageDir(PathBuf),
-    /// Sanitizers get the directory as text.
+    /// The path is not UTF-8, so it cannot be passed to sanitizers in a string.
     #[error("invalid --sancov-dir: {0} is not UTF-8")]
     CoverageName(String),
     /// The directory for temporary files cannot be used.
@@ -37,7 +38,8 @@ pub enum PreparationError {
 }
 
 impl PreparationError {
-    /// Tells a mistake on the command line from a fault of the machine.
+    /// Returns the exit code, which distinguishes a mistake on the command line from a problem with
+    /// the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Valgrind | Self::Python | Self::CoverageDir(_) | Self::CoverageName(_) => {
@@ -48,7 +50,7 @@ impl PreparationError {
     }
 }
 
-/// Returns the words before each command: Valgrind's script, then those of `--command-prefix`.
+/// Returns the prefix for each command: the Valgrind script, followed by `--command-prefix`.
 ///
 /// # Errors
 /// The script or Python is missing.
@@ -69,7 +71,7 @@ pub fn command_prefix(invocation: &Invocation, root: &Path) -> Result<String, Pr
     Err(PreparationError::Python)
 }
 
-/// Returns the directory for coverage, without links.
+/// Returns the canonical path of the coverage directory.
 ///
 /// # Errors
 /// There is no such directory, or its path is not UTF-8.
@@ -83,8 +85,9 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
     Ok(found)
 }
 
-/// Creates the directory for temporary files if it was named, and checks it, except for V8's tests, which need none. Returns
-/// its path, if tests are to be told, without links, because tests compare paths with what `realpath` returns.
+/// Creates the directory for temporary files if one was specified, and checks that it is writable
+/// (except for V8's tests, which need none). Returns its path if it must be passed to tests. The
+/// path is canonical, because tests compare paths with the result of `realpath`.
 ///
 /// # Errors
 /// No file can be written there.
@@ -98,7 +101,8 @@ pub fn temp_dir(
         None if layout == Layout::Node => short_temp_dir(),
         None if layout == Layout::V8 => return Ok(None),
         None => {
-            // A test that needs the directory would fail as if its engine were broken.
+            // Check the default directory too, or a test that needs it would fail as if its engine
+            // were broken.
             let path = std::env::temp_dir();
             try_writing(&path, root).map_err(|source| PreparationError::TempDir(path, source))?;
             return Ok(None);
@@ -112,12 +116,12 @@ pub fn temp_dir(
         .map_err(|source| PreparationError::TempDir(path, source))
 }
 
-/// Checks that a file can be written in a directory. Returns the directory's path without links.
+/// Checks that a file can be written in a directory, and returns the directory's canonical path.
 fn try_writing(dir: &Path, root: &ReadRoot) -> io::Result<PathBuf> {
     let dir = root.directory_destination(dir);
     dir.check()?;
-    // Permissions do not tell: root has them all, even in /proc. The file has no name, because no reaper runs yet that
-    // would remove it after SIGKILL.
+    // Checking permissions is not enough: root has them all, even in /proc. The file is unnamed,
+    // because no reaper is running yet to remove it after SIGKILL.
     tempfile::tempfile_in(dir.path())?.write_all(b"x")?;
     Ok(dir.path().to_owned())
 }

@@ -1,19 +1,21 @@
-//! Reads git's own files to find the commit that a repository has checked out.
+//! Finds the commit that a repository has checked out by reading git's files directly.
 //!
-//! Every run records the commit, and to start git would take longer than a short run.
+//! Every run records the commit, and spawning git would take longer than a short run.
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use flotilla_os::{PathExt, repository_of};
 
-/// The most bytes that are read of a file. Branches come first among packed references.
+/// The maximum number of bytes to read from a file. This suffices even for a large `packed-refs`,
+/// which lists branches first.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
+/// Returns the commit that is checked out in the repository containing `root`. Returns `None`
+/// outside a repository, or if its references are stored in a reftable.
 pub fn checked_out(root: &Path) -> Option<String> {
     let top = repository_of(root)?;
-    let git = data_elsewhere(top).or_else(|| top.join(".git").real_path().ok())?;
+    let git = linked_git_dir(top).or_else(|| top.join(".git").real_path().ok())?;
     let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
     let common = common.real_path().ok()?;
     let head = lines(&git.join("HEAD")).next()?;
@@ -28,13 +30,13 @@ pub fn checked_out(root: &Path) -> Option<String> {
         .then_some(commit)
 }
 
-/// Returns the directory that `.git` names if it is a file, as in a worktree or a submodule. The result has no links.
-fn data_elsewhere(top: &Path) -> Option<PathBuf> {
+/// Returns the canonical path that `.git` points to if it is a file, as in a worktree or submodule.
+fn linked_git_dir(top: &Path) -> Option<PathBuf> {
     let line = lines(&top.join(".git")).next()?;
     top.join(line.strip_prefix("gitdir: ")?).real_path().ok()
 }
 
-/// Returns the lines of a regular file; none of anything else.
+/// Returns the lines of a regular file, or nothing for any other path.
 fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
     let file = flotilla_os::open(path);
     file.into_iter().flat_map(|file| {

@@ -1,4 +1,5 @@
-//! The steps of a bisection: it fixes the question, checks the good commit, and judges the commits that the search asks for.
+//! The steps of a bisection: determine which failure to look for, verify the good commit, and judge
+//! each commit that the search selects.
 
 use std::path::{Path, PathBuf};
 
@@ -14,27 +15,29 @@ use super::question::{Finding, Question, Sample};
 use super::search::{Mark, Search, Step};
 use super::tester::{TestRound, Tester};
 
-/// The numbers of runs by which the failure rate is measured, until enough of them have failed.
+/// The number of runs in each round of measuring the failure rate. Rounds continue until there are
+/// enough failures.
 const MEASURING_ROUNDS: [u32; 7] = [1, 9, 20, 30, 40, 100, 300];
-/// Tests that have passed this often are taken not to fail.
+/// After this many passes without a failure, the tests are assumed not to fail.
 const MAX_PASSES: u32 = 100;
-/// A test that fails in this many ways, and in none of them often, has a message that changes from run to run.
-const MAX_WAYS: usize = 20;
+/// A test with this many distinct failures, none of them frequent, has a message that varies from
+/// run to run.
+const MAX_DISTINCT_FAILURES: usize = 20;
 
-/// What a bisection has found.
+/// The result of a bisection.
 #[derive(Clone)]
-pub enum Answer {
+pub enum FirstBad {
     /// The first bad commit.
     Commit(String),
     /// The first bad commit is one of these, oldest first.
     Range {
         commits: Vec<String>,
-        /// Whether one of them was skipped because a test fails in another way there.
+        /// Whether one of the commits was skipped because a test fails differently there.
         has_other_failure: bool,
     },
 }
 
-impl Answer {
+impl FirstBad {
     fn commits(&self) -> &[String] {
         match self {
             Self::Commit(commit) => std::slice::from_ref(commit),
@@ -43,24 +46,26 @@ impl Answer {
     }
 }
 
-/// A search for one commit.
+/// A search for the first bad commit.
 pub struct Bisection<'a> {
     pub checkout: &'a mut Checkout,
     pub history: &'a History,
     pub build: &'a mut Build,
     pub tester: Tester<'a>,
     pub question: Question,
-    /// The files that are those of the starting commit at every step.
+    /// The files that are kept at their starting-commit versions at every step.
     pub pinned: Pinned,
-    /// Whether these files are also put in place before each build, which then makes the tests from them.
+    /// Whether to also restore the pinned files before each build, because the build generates the
+    /// tests from them.
     pub pins_before_build: bool,
 }
 
 impl Bisection<'_> {
-    /// Searches the commits after `good`, which is a revision and its commit, or else after one from the recorded runs.
-    pub fn run(mut self, good: Option<(&str, String)>) -> Result<Answer, BisectError> {
+    /// Searches the commits after `good` (the user's revision and its commit id), or else after a
+    /// commit that passed in a recorded run.
+    pub fn run(mut self, good: Option<(&str, String)>) -> Result<FirstBad, BisectError> {
         let start = self.history.title(self.checkout.start())?;
-        say(&format!("Measuring how often the tests fail at {start}"));
+        print_progress(&format!("Measuring how often the tests fail at {start}"));
         if let Some(problem) = self.build()? {
             return Err(BisectError::Untestable(problem));
         }
@@ -69,28 +74,30 @@ impl Bisection<'_> {
 
         if let Some((revision, commit)) = good {
             return match self.check_good(&commit)? {
-                Finding::Passes => self.search_each_reading(&commit),
+                Finding::Passes => self.search_each_interpretation(&commit),
                 finding => Err(BisectError::NotGood {
                     revision: revision.to_owned(),
                     finding: finding.to_string(),
                 }),
             };
         }
-        // A recorded pass may have been luck, or due to changes that were not committed.
+        // Verify each recorded pass: it may have been luck, or due to uncommitted changes.
         for recorded in self.tester.recorded_passes(&self.question.tests()) {
             let Ok(commit) = self.history.ancestor(&recorded) else {
                 continue;
             };
             if matches!(self.check_good(&commit)?, Finding::Passes) {
-                return self.search_each_reading(&commit);
+                return self.search_each_interpretation(&commit);
             }
         }
         Err(BisectError::NoGoodCommit)
     }
 
-    /// Finds out which files belong to the tests, and undoes what the first build has done to them.
+    /// Determines which files belong to the tests, and reverts any changes that the first build
+    /// made to them.
     fn pin_tests(&mut self) -> Result<(), BisectError> {
-        // Only a plan knows these files, but it needs the build, which may have damaged them. Most are in the test root.
+        // Only a plan can list these files, but planning needs the build, which may have damaged
+        // them. Most are in the test root, so restore that first.
         let top = self.checkout.top().to_owned();
         let test_root = self.tester.test_root();
         if !top.starts_with(&test_root) {
@@ -104,31 +111,34 @@ impl Bisection<'_> {
         self.pinned = Pinned::new(&files?, &top, &self.checkout.tracked_files()?);
         self.checkout.remember_untracked(&self.pinned)?;
         self.checkout.pin(&self.pinned)?;
-        if !self.pinned.doubtful.is_empty() {
-            let files = listed(&self.pinned.doubtful, &top);
-            say(&format!(
-                "  kept in all commits as a part of the tests, unless --shell names it: {files}"
+        if !self.pinned.maybe_harness.is_empty() {
+            let files = listed(&self.pinned.maybe_harness, &top);
+            print_progress(&format!(
+                "  kept in all commits as part of the tests, unless passed to --shell: {files}"
             ));
         }
         Ok(())
     }
 
-    /// Finds out which tests fail at the starting commit, how, and how often.
+    /// Determines which tests fail at the starting commit, in which ways, and at what rate.
     fn measure(&mut self) -> Result<(), BisectError> {
         for runs in MEASURING_ROUNDS {
             let samples = match self.tester.run(&self.question.tests(), runs, false)? {
                 TestRound::Ran(samples) => samples,
                 TestRound::Untestable(problem) => return Err(BisectError::Untestable(problem)),
             };
-            if samples.values().flatten().all(Sample::is_void) {
-                let reason = samples.values().flatten().find_map(Sample::void_reason);
+            if samples.values().flatten().all(Sample::is_inconclusive) {
+                let reason = samples
+                    .values()
+                    .flatten()
+                    .find_map(Sample::inconclusive_reason);
                 return Err(BisectError::Untestable(
                     reason.unwrap_or("no test ran").into(),
                 ));
             }
             self.question.measure(&samples, runs);
             let rate = self.question.highest_rate();
-            say(&format!(
+            print_progress(&format!(
                 "  {} of {} failed",
                 rate.failures,
                 counted(rate.runs, "run")
@@ -140,7 +150,9 @@ impl Bisection<'_> {
                 break;
             }
             if !rate.is_usable()
-                && let Some(test) = self.question.test_with_ways(MAX_WAYS)
+                && let Some(test) = self
+                    .question
+                    .test_with_distinct_failures(MAX_DISTINCT_FAILURES)
             {
                 return Err(BisectError::Varies(test));
             }
@@ -151,29 +163,30 @@ impl Bisection<'_> {
         }
         self.question.drop_rare_symptoms();
         for symptom in &self.question.symptoms {
-            say(&format!("  {}: {}", symptom.test, symptom.failure));
+            print_progress(&format!("  {}: {}", symptom.test, symptom.failure));
         }
         Ok(())
     }
 
-    /// Judges the commit that should be good. If it is not, the question is narrowed as far as that makes it so.
+    /// Judges the commit that should be good. If tests fail there, tries dropping them from the
+    /// question, and then unpinning the files that may be the engine.
     fn check_good(&mut self, commit: &str) -> Result<Finding, BisectError> {
         let runs = self.runs_per_commit(&self.history.search(commit)?);
-        say(&format!(
+        print_progress(&format!(
             "A commit counts as good if the tests pass in {}. Checking the good commit first.",
             counted(runs, "run")
         ));
         let question = self.question.clone();
         let pinned = self.pinned.clone();
-        let mut finding = self.judge_leaving_out(commit, runs)?;
-        if finding.test().is_some() && !pinned.doubtful.is_empty() {
-            let files = listed(&pinned.doubtful, self.checkout.top());
-            say(&format!(
-                "Checking it again, with these as a part of the engine: {files}"
+        let mut finding = self.judge_dropping_tests(commit, runs)?;
+        if finding.test().is_some() && !pinned.maybe_harness.is_empty() {
+            let files = listed(&pinned.maybe_harness, self.checkout.top());
+            print_progress(&format!(
+                "Checking it again, with these as part of the engine: {files}"
             ));
             self.question = question.clone();
-            self.pinned = pinned.without_doubtful();
-            finding = self.judge_leaving_out(commit, runs)?;
+            self.pinned = pinned.without_maybe_harness();
+            finding = self.judge_dropping_tests(commit, runs)?;
         }
         if !matches!(finding, Finding::Passes) {
             self.question = question;
@@ -182,132 +195,139 @@ impl Bisection<'_> {
         Ok(finding)
     }
 
-    /// Judges a commit, and leaves out of the question each test that does not pass there, except the last one.
-    fn judge_leaving_out(&mut self, commit: &str, runs: u32) -> Result<Finding, BisectError> {
+    /// Judges a commit, dropping each test that does not pass there from the question, but keeping
+    /// at least one test.
+    fn judge_dropping_tests(&mut self, commit: &str, runs: u32) -> Result<Finding, BisectError> {
         let mut finding = self.judge(commit, runs)?;
         while let Some(test) = finding.test()
             && self.question.tests().len() > 1
         {
-            say(&format!(
-                "  {test} is left out, because it does not pass here"
+            print_progress(&format!(
+                "  {test} is excluded because it does not pass here"
             ));
             self.question.drop_test(test);
             finding = self.test(commit, runs)?;
-            say(&format!("  {finding}"));
+            print_progress(&format!("  {finding}"));
         }
         Ok(finding)
     }
 
-    /// Searches, and makes sure that the answer does not depend on a guess of which files are tests and which are the
-    /// engine. If it does, the answer has the commits of each reading.
-    fn search_each_reading(&mut self, good: &str) -> Result<Answer, BisectError> {
-        let mut answer = self.search(good)?;
-        if self.does_build_make_tests(&answer)? {
-            say(
-                "The build makes the tests. Searching again, with their sources in place before each build.",
+    /// Searches, and checks that the result does not depend on guessing which files are tests and
+    /// which are the engine. If it does, the result includes the commits found under each
+    /// interpretation.
+    fn search_each_interpretation(&mut self, good: &str) -> Result<FirstBad, BisectError> {
+        let mut first_bad = self.search(good)?;
+        if self.build_generates_tests(&first_bad)? {
+            print_progress(
+                "The build generates the tests. Searching again, with their sources in place before each build.",
             );
             let Some(again) = self.search_if_good(good)? else {
                 return Err(BisectError::NotGood {
                     revision: self.history.title(good)?,
-                    finding: "today's tests do not pass there".to_owned(),
+                    finding: "the current tests do not pass there".to_owned(),
                 });
             };
-            answer = again;
+            first_bad = again;
         }
 
-        let mut suspects = answer.commits().to_vec();
+        let mut suspects = first_bad.commits().to_vec();
         let declared = self.pinned.clone();
-        let mut latest = answer.clone();
+        let mut latest = first_bad.clone();
         while let Some(other) = self.search_without_hidden_harness(good, &latest)? {
             suspects.extend_from_slice(other.commits());
             latest = other;
         }
         self.pinned = declared;
-        if let Some(other) = self.search_with_ambiguous_engine(good)? {
+        if let Some(other) = self.search_with_maybe_engine_unpinned(good)? {
             suspects.extend_from_slice(other.commits());
         }
         if suspects
             .iter()
-            .all(|commit| answer.commits().contains(commit))
+            .all(|commit| first_bad.commits().contains(commit))
         {
-            return Ok(answer);
+            return Ok(first_bad);
         }
 
-        say(
-            "The answer depends on these files. Name a harness in `inputs` of suite.toml, or the engine with --shell.",
+        print_progress(
+            "The answer depends on these files. List a harness under `inputs` in suite.toml, or pass the engine to --shell.",
         );
         let mut commits = self.history.commits_after(good)?;
         commits.retain(|commit| suspects.contains(commit));
-        Ok(Answer::Range {
+        Ok(FirstBad::Range {
             commits,
             has_other_failure: false,
         })
     }
 
-    /// Whether the commit of an answer only seems bad because it changes a test, from which the build makes the one that
-    /// runs. If so, the tests are put in place before each build from now on.
-    fn does_build_make_tests(&mut self, answer: &Answer) -> Result<bool, BisectError> {
-        let changed = self.history.changed_by(answer.commits())?;
+    /// Whether the blamed commit only looks bad because it changes a source file from which the
+    /// build generates the test. If so, the tests are restored before each build from now on.
+    fn build_generates_tests(&mut self, first_bad: &FirstBad) -> Result<bool, BisectError> {
+        let changed = self.history.changed_by(first_bad.commits())?;
         if !changed.iter().any(|path| self.pinned.touches(path)) {
             return Ok(false);
         }
-        say(
-            "Tests have changed there. Checking the commit before, with today's tests in its build.",
+        print_progress(
+            "That commit changes tests. Checking its parent, built with the current tests.",
         );
-        // This is not the rule, because an old build may not work with today's tests.
+        // This is not the default, because an old build may not work with the current tests.
         self.pins_before_build = true;
-        self.pins_before_build = self.fails_before(answer)?;
+        self.pins_before_build = self.fails_before(first_bad)?;
         Ok(self.pins_before_build)
     }
 
-    /// Searches again if an answer may be due to a harness that no test names. Such a file is read when the tests run, so
-    /// today's version of it makes the commit before the answer fail without a new build.
+    /// Searches again if the blamed commit may only have changed a harness that no test declares.
+    /// Such a file is read at test time, so its current version makes the blamed commit's parent
+    /// fail without a rebuild.
     fn search_without_hidden_harness(
         &mut self,
         good: &str,
-        answer: &Answer,
-    ) -> Result<Option<Answer>, BisectError> {
-        let changed = self.history.changed_by(answer.commits())?;
+        first_bad: &FirstBad,
+    ) -> Result<Option<FirstBad>, BisectError> {
+        let changed = self.history.changed_by(first_bad.commits())?;
         let added = self.pinned.add_possible_harnesses(&changed);
         if added.is_empty() {
             return Ok(None);
         }
-        say("Checking that the engine is to blame, and not a change in the tests.");
-        if !self.fails_before(answer)? {
+        print_progress("Checking that the engine is to blame, and not a change in the tests.");
+        if !self.fails_before(first_bad)? {
             return Ok(None);
         }
         let files = listed(&added, self.checkout.top());
-        say(&format!(
-            "Searching again, with these as a part of the tests: {files}"
+        print_progress(&format!(
+            "Searching again, with these as part of the tests: {files}"
         ));
         self.search_if_good(good)
     }
 
-    /// Searches again if the history changes files that were taken for tests, but are as likely to be the engine.
-    fn search_with_ambiguous_engine(&mut self, good: &str) -> Result<Option<Answer>, BisectError> {
-        let ambiguous = &self.pinned.ambiguous;
-        if ambiguous.is_empty() {
+    /// Searches again if the history changes files that were treated as tests but could equally be
+    /// the engine.
+    fn search_with_maybe_engine_unpinned(
+        &mut self,
+        good: &str,
+    ) -> Result<Option<FirstBad>, BisectError> {
+        let maybe_engine = &self.pinned.maybe_engine;
+        if maybe_engine.is_empty() {
             return Ok(None);
         }
         let changed = self
             .history
             .changed_by(&self.history.commits_after(good)?)?;
-        // A changed path may be that of a submodule which has the file.
+        // The changed path may be a submodule that contains the file.
         let is_changed = |file: &PathBuf| file.ancestors().any(|above| changed.contains(above));
-        if !ambiguous.iter().any(is_changed) {
+        if !maybe_engine.iter().any(is_changed) {
             return Ok(None);
         }
-        let files = listed(ambiguous, self.checkout.top());
-        say(&format!(
-            "Searching again, with these as a part of the engine: {files}"
+        let files = listed(maybe_engine, self.checkout.top());
+        print_progress(&format!(
+            "Searching again, with these as part of the engine: {files}"
         ));
-        self.pinned.release_ambiguous();
+        self.pinned.unpin_maybe_engine();
         self.search_if_good(good)
     }
 
-    /// Whether the commit before an answer has the failure too, with the files that are pinned now.
-    fn fails_before(&mut self, answer: &Answer) -> Result<bool, BisectError> {
-        let Some(first) = answer.commits().first() else {
+    /// Whether the blamed commit's parent also fails, given the currently pinned files.
+    fn fails_before(&mut self, first_bad: &FirstBad) -> Result<bool, BisectError> {
+        let Some(first) = first_bad.commits().first() else {
             return Ok(false);
         };
         let parent = self.history.ancestor(&format!("{first}^"))?;
@@ -316,8 +336,8 @@ impl Bisection<'_> {
         Ok(matches!(finding, Finding::SameFailure(_)))
     }
 
-    /// Searches if the tests still pass at the good commit, with the files that are pinned now.
-    fn search_if_good(&mut self, good: &str) -> Result<Option<Answer>, BisectError> {
+    /// Searches only if the tests still pass at the good commit, given the currently pinned files.
+    fn search_if_good(&mut self, good: &str) -> Result<Option<FirstBad>, BisectError> {
         let runs = self.runs_per_commit(&self.history.search(good)?);
         match self.judge(good, runs)? {
             Finding::Passes => self.search(good).map(Some),
@@ -325,16 +345,16 @@ impl Bisection<'_> {
         }
     }
 
-    fn search(&mut self, good: &str) -> Result<Answer, BisectError> {
+    fn search(&mut self, good: &str) -> Result<FirstBad, BisectError> {
         let mut search = self.history.search(good)?;
         let mut failing_otherwise = Vec::new();
         loop {
             let commit = match search.step() {
                 Step::Judge(commit) => commit,
-                Step::Found(commit) => return Ok(Answer::Commit(commit)),
+                Step::Found(commit) => return Ok(FirstBad::Commit(commit)),
                 Step::Range(commits) => {
                     let has_other_failure = commits.iter().any(|id| failing_otherwise.contains(id));
-                    return Ok(Answer::Range {
+                    return Ok(FirstBad::Range {
                         commits,
                         has_other_failure,
                     });
@@ -358,28 +378,29 @@ impl Bisection<'_> {
         rate.runs_per_commit(search.size(), search.bad_steps())
     }
 
-    /// Checks out a commit, builds and tests it, and says what came of it.
+    /// Checks out, builds and tests a commit, and prints the result.
     fn judge(&mut self, commit: &str, runs: u32) -> Result<Finding, BisectError> {
-        say(&self.history.title(commit)?);
+        print_progress(&self.history.title(commit)?);
         let finding = match self.prepare(commit)? {
             Some(problem) => Finding::Untestable(problem),
             None => self.test(commit, runs)?,
         };
-        say(&format!("  {finding}"));
+        print_progress(&format!("  {finding}"));
         Ok(finding)
     }
 
-    /// Checks out a commit, builds it, and puts the tests in place. Returns what went wrong, if anything did.
+    /// Checks out and builds a commit, and restores the tests. Returns the problem, if any.
     fn prepare(&mut self, commit: &str) -> Result<Option<String>, BisectError> {
         if self.switch(commit)?.is_some() {
-            // The build may fetch the submodule. Whether it succeeds without one says nothing.
+            // A submodule is missing. Run the build, which may fetch it, and try again. The result
+            // of this build is meaningless, so it is ignored.
             self.build()?;
             if let Some(problem) = self.switch(commit)? {
                 return Ok(Some(problem));
             }
         }
         if self.pins_before_build {
-            self.checkout.pin(&self.pinned.without_doubtful())?;
+            self.checkout.pin(&self.pinned.without_maybe_harness())?;
         }
         if let Some(problem) = self.build()? {
             return Ok(Some(problem));
@@ -388,11 +409,11 @@ impl Bisection<'_> {
         Ok(None)
     }
 
-    /// Checks out a commit. Returns what is wrong with a submodule that it needs, if anything is.
+    /// Checks out a commit. Returns the problem with a required submodule, if any.
     fn switch(&mut self, commit: &str) -> Result<Option<String>, BisectError> {
         self.tester.check_signal()?;
         let mut missing = self.checkout.switch(commit)?;
-        // A submodule of tests gets the files of the starting commit anyway.
+        // A submodule that contains tests is overwritten with the starting commit's files anyway.
         missing.retain(|submodule| !self.pinned.covers(&submodule.path));
         Ok(missing.first().map(ToString::to_string))
     }
@@ -406,11 +427,14 @@ impl Bisection<'_> {
 
     /// Runs each test of the question `runs` times, or until one fails.
     fn test(&mut self, commit: &str, runs: u32) -> Result<Finding, BisectError> {
-        // The first round is run to its end, so that one test's other failure does not hide that of the next test.
+        // Run the first round to completion, so that an unrelated failure in one test does not hide
+        // the failure of the next.
         let mut finding = self.test_round(1, false)?;
         if matches!(finding, Finding::Untestable(_)) {
-            // An old runner of V8 or Node.js may lack a variable that today's status files use.
-            self.checkout.take(commit, &self.pinned.status_files())?;
+            // An old upstream runner of V8 or Node.js may lack a variable that the current status
+            // files use, so retry with this commit's status files.
+            self.checkout
+                .overlay(commit, &self.pinned.only_status_files())?;
             finding = self.test_round(1, false)?;
         }
         if runs > 1 && matches!(finding, Finding::Passes) {
@@ -428,7 +452,7 @@ impl Bisection<'_> {
     }
 }
 
-/// Returns paths relative to the top of the repository, with commas between them.
+/// Formats paths relative to the repository root, separated by commas.
 fn listed<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, top: &Path) -> String {
     let mut texts = Vec::new();
     for path in paths {
@@ -437,8 +461,8 @@ fn listed<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, top: &Path) -> Strin
     texts.join(", ")
 }
 
-/// Prints a line of progress.
-pub fn say(text: &str) {
+/// Prints a progress line.
+pub fn print_progress(text: &str) {
     let mut console = Console::monochrome();
     console.line(&console.fitted(4, text));
 }

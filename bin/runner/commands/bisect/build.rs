@@ -1,4 +1,4 @@
-//! Runs the user's command that builds the engine.
+//! Runs the user's build command.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -15,22 +15,22 @@ use flotilla_os::terminal::TypedKeys;
 use super::error::BisectError;
 use super::process::Process;
 
-/// The time between two looks for a signal.
+/// How often to check for a signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The number of last lines that are shown of a build that has failed.
+/// How many trailing output lines to show for a failed build.
 const SHOWN_LINES: usize = 10;
 
 /// The build command.
 ///
-/// The processes of a build belong to a run of their own. So a run of tests does not take a server that the build has
-/// started, such as a compiler cache, for a leftover of a test.
+/// Build processes are marked with a separate run id, so that a test run does not mistake a server
+/// started by the build, such as a compiler cache, for a process leaked by a test.
 pub struct Build {
     argv: Vec<OsString>,
     timeout: Duration,
     run: RunId,
-    /// Ends the build if this process is killed.
+    /// Kills the build if this process is killed.
     reaper: ReaperGuard,
-    /// The engines that a build was seen to write.
+    /// The engine files that a build is known to write.
     products: BTreeSet<PathBuf>,
 }
 
@@ -48,13 +48,14 @@ impl Build {
         })
     }
 
-    /// Builds in a directory. Returns what went wrong, if anything did.
+    /// Runs the build in `dir`. Returns the problem, if any.
     ///
-    /// A build may end with 0 although it has not made the engine, and the tests would then judge the engine of another
-    /// commit. So each of `engines` that an earlier call has written is deleted first.
+    /// A build may exit with code 0 without producing the engine, in which case the tests would run
+    /// another commit's engine. To prevent that, each of `engines` that an earlier call wrote is
+    /// deleted first.
     ///
     /// # Errors
-    /// The shell does not start, or `signal` says that one has come.
+    /// Fails if the shell cannot be spawned or `signal` reports a signal.
     pub fn run(
         &mut self,
         dir: &Path,
@@ -77,9 +78,9 @@ impl Build {
 
         let mut problem = if output.timed_out {
             let seconds = self.timeout.as_secs();
-            format!("the build did not end in {seconds} s (--build-timeout)")
+            format!("the build did not finish in {seconds} s (--build-timeout)")
         } else if !output.exit.success() {
-            format!("the build ended with {}", output.exit)
+            format!("the build failed with {}", output.exit)
         } else {
             return Ok(None);
         };
@@ -92,7 +93,7 @@ impl Build {
         Ok(Some(problem))
     }
 
-    /// Runs the command on another thread, while this one looks for signals.
+    /// Runs the command on another thread, while this thread polls for signals.
     fn output(
         &self,
         dir: &Path,
@@ -111,13 +112,14 @@ impl Build {
             let (process, switch) = (&process, &switch);
             let thread = std::thread::Builder::new().name("build".into());
             thread.spawn_scoped(scope, move || {
-                // After a signal, nobody waits for the output.
+                // After a signal, nothing is waiting for the output.
                 let _ = sender.send(process.output(switch));
             })?;
             loop {
                 let received = receiver.recv_timeout(POLL_INTERVAL);
                 if let Some(reason) = signal() {
-                    // The scope waits for the thread, so the build has ended before the checkout is restored.
+                    // The scope joins the thread, so the build exits before the checkout is
+                    // restored.
                     switch.stop(StopStage::Terminate);
                     return Err(BisectError::Interrupted(reason));
                 }
@@ -125,22 +127,20 @@ impl Build {
                     Ok(output) => return output,
                     Err(RecvTimeoutError::Timeout) => {}
                     Err(RecvTimeoutError::Disconnected) => {
-                        return Err(
-                            std::io::Error::other("the thread of the build has died").into()
-                        );
+                        return Err(std::io::Error::other("the build thread died").into());
                     }
                 }
             }
         })
     }
 
-    /// Lets the servers that a build has started stay.
+    /// Dismisses the reaper, so that servers started by the build keep running.
     pub fn finish(self) {
         self.reaper.dismiss();
     }
 }
 
-/// Returns when a file was last written; `None` if there is no regular file.
+/// Returns a file's modification time; `None` if it is not a regular file.
 fn modified(path: &Path) -> Option<SystemTime> {
     let found = path
         .symlink_metadata()

@@ -1,16 +1,17 @@
-//! How often a flaky test must pass before a commit counts as good.
+//! Computes how many times a flaky test must pass before a commit is considered good.
 //!
-//! A failure proves a commit bad, so a bisection errs only if a bad commit passes all its runs. The
-//! chance of that is kept below 1 %: half of it for having measured too high a failure rate, and
-//! half for all steps together at the lowest rate that the measurement allows.
+//! A failure proves that a commit is bad, so a bisection only goes wrong if a bad commit passes all
+//! its runs. That probability is kept below 1%: half of the budget covers overestimating the
+//! failure rate, and half covers all steps together at the lowest rate consistent with the
+//! measurement.
 
-/// The chance of error that is allowed for all steps together.
+/// The error probability allowed for all steps together.
 const STEPS_ERROR: f64 = 0.005;
 /// The quantile of the normal distribution for a one-sided error of 0.5 %.
 const Z: f64 = 2.576;
-/// Measuring ends at this many failures. More would save few runs later.
+/// Measuring stops at this many failures, since more would save few runs later.
 const ENOUGH_FAILURES: u32 = 10;
-/// With fewer failures, each commit would need many thousand runs.
+/// With fewer failures, each commit would need many thousands of runs.
 const MIN_FAILURES: u32 = 4;
 
 /// How often the tests fail at a bad commit.
@@ -18,25 +19,26 @@ const MIN_FAILURES: u32 = 4;
 pub struct FailureRate {
     /// The number of runs that failed.
     pub failures: u32,
-    /// The number of all runs.
+    /// The total number of runs.
     pub runs: u32,
 }
 
 impl FailureRate {
-    /// Whether further measuring is not worth its time.
+    /// Whether the estimate is precise enough to stop measuring.
     pub fn is_precise(self) -> bool {
         self.failures >= ENOUGH_FAILURES
     }
 
-    /// Whether a bisection with this rate can end in a sensible time.
+    /// Whether a bisection at this rate can finish in a reasonable time.
     pub fn is_usable(self) -> bool {
         self.failures >= MIN_FAILURES
     }
 
     /// Returns the number of passes that make a commit good, in a search among `commits`.
     ///
-    /// Each bad commit is a chance to err, and `bad_commits` of them were met so far. Skipped commits and merges can make a
-    /// search meet more than were planned for. The runs are doubled then, which leaves next to no further chance.
+    /// Every bad commit is an opportunity for error, and `bad_commits` have been seen so far.
+    /// Skipped commits and merges can make a search encounter more than planned. The number of runs
+    /// is then doubled, which makes the additional risk negligible.
     pub fn runs_per_commit(self, commits: usize, bad_commits: usize) -> u32 {
         // One more step checks the good commit itself.
         let steps = (commits.max(1) as f64).log2().ceil() + 1.0;

@@ -1,4 +1,4 @@
-//! Why a bisection names no commit.
+//! Errors of `runner bisect`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use flotilla_run::RunError;
 
 use super::confidence::FailureRate;
 
-/// Why a bisection names no commit.
+/// Why a bisection did not identify a commit.
 #[derive(Debug, thiserror::Error)]
 pub enum BisectError {
     #[error("cannot bisect: {0}")]
@@ -22,32 +22,32 @@ pub enum BisectError {
     Start(#[from] ProcessError),
     #[error("cannot test the commit that is checked out: {0}")]
     Plan(#[source] Box<RunError>),
-    #[error("git {command} failed:\n{said}")]
-    Git { command: String, said: String },
+    #[error("git {command} failed:\n{stderr}")]
+    Git { command: String, stderr: String },
     #[error("cannot {action} {}: {source}", .path.display())]
     File {
         action: &'static str,
         path: PathBuf,
         source: io::Error,
     },
-    #[error("the checkout is not restored: {0}\n'runner bisect --reset' tries again")]
+    #[error("the checkout is not restored: {0}\nhelp: run 'runner bisect --reset' to try again")]
     NotRestored(#[source] Box<Self>),
     #[error("{0}")]
     Submodule(String),
     #[error(
-        "other files have taken the places of those in {}; move either away, and try again",
+        "cannot restore the files in {}, because other files are in the way\nhelp: move one copy of each away and try again",
         .0.display()
     )]
-    StillParked(PathBuf),
+    StillShelved(PathBuf),
     #[error("bisect cannot use {0}")]
     Option(&'static str),
-    #[error("bisect must be started in a git repository; git says:\n{0}")]
+    #[error("bisect must be started in a git repository; git reported:\n{0}")]
     NoRepository(String),
-    #[error("bisect needs a clean working tree; commit or stash the changes of:\n  {}", .0.join("\n  "))]
+    #[error("bisect needs a clean working tree\nhelp: commit or stash the changes to:\n  {}", .0.join("\n  "))]
     Dirty(Vec<String>),
-    #[error("another bisection is in progress in {}; 'runner bisect --reset' ends it", .0.display())]
+    #[error("another bisection is in progress in {}\nhelp: run 'runner bisect --reset' to end it", .0.display())]
     InProgress(PathBuf),
-    #[error("bisect needs a clean working tree; finish or abort the {0}")]
+    #[error("bisect needs a clean working tree\nhelp: finish or abort the {0}")]
     Unfinished(&'static str),
     #[error("invalid --good: there is no revision '{0}'")]
     NoRevision(String),
@@ -62,19 +62,23 @@ pub enum BisectError {
     #[error("cannot bisect: only {} of {} runs failed, too few to tell good commits from bad ones", .0.failures, .0.runs)]
     TooRare(FailureRate),
     #[error(
-        "cannot bisect: {0} fails in a different way each time; --any-failure takes all of them for one"
+        "cannot bisect: {0} fails in a different way each time\nhelp: pass --any-failure to treat all failures as the same"
     )]
     Varies(String),
-    #[error("no recorded run names a commit at which these tests pass; name one with --good REV")]
+    #[error(
+        "no recorded run has a commit at which these tests pass\nhelp: specify one with --good REV"
+    )]
     NoGoodCommit,
-    #[error("the tests do not pass at --good {revision}; name another commit\n  {finding}")]
+    #[error(
+        "the tests do not pass at --good {revision}\n  {finding}\nhelp: specify another commit"
+    )]
     NotGood { revision: String, finding: String },
     #[error("the bisection was interrupted")]
     Interrupted(StopReason),
 }
 
 impl BisectError {
-    /// Returns the function that makes the error of an action on a file, such as `delete`.
+    /// Returns a closure that wraps the I/O error of an action on a file, such as `delete`.
     pub fn at(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::File {
             action,
@@ -83,7 +87,7 @@ impl BisectError {
         }
     }
 
-    /// Tells whether another command line may help.
+    /// The exit code, which distinguishes usage errors from other failures.
     pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::Interrupted(reason) => reason.signal_exit_code(),
@@ -95,7 +99,7 @@ impl BisectError {
             | Self::File { .. }
             | Self::NotRestored(_)
             | Self::Submodule(_)
-            | Self::StillParked(_) => ExitCode::Broken,
+            | Self::StillShelved(_) => ExitCode::Broken,
             Self::Option(_)
             | Self::NoRepository(_)
             | Self::Dirty(_)

@@ -1,4 +1,4 @@
-//! Runs git in one repository, so that the user's settings change neither what it does nor what it prints.
+//! Runs git in a repository, isolated from user settings that would change its behaviour or output.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -11,20 +11,22 @@ use flotilla_os::{PathExt, os_string};
 use super::error::BisectError;
 use super::process::Process;
 
-/// Settings that override the user's. Filters stay as they are, because files such as those of Git LFS need them.
+/// Settings that override the user's. Filters are left alone, because Git LFS and similar tools
+/// need them.
 const SETTINGS: [&str; 6] = [
-    // A hook could change the tree, or refuse a checkout.
+    // A hook could modify the working tree or reject a checkout.
     "core.hooksPath=/dev/null",
-    // These two let git overlook what a build has changed.
+    // These two could make git miss changes made by a build.
     "core.fsmonitor=false",
     "core.ignoreStat=false",
     "core.safecrlf=false",
     "color.ui=false",
-    // Submodules are moved one by one, since git would delete those that a commit lacks.
+    // Submodules are moved individually, since git would delete those that a commit lacks.
     "submodule.recurse=false",
 ];
 
-/// The variables that would lead git to another repository than the one that is named, or change what a path means.
+/// Environment variables that would redirect git to another repository or change how it interprets
+/// paths.
 const VARIABLES: [&str; 9] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
@@ -37,14 +39,14 @@ const VARIABLES: [&str; 9] = [
     "GIT_ICASE_PATHSPECS",
 ];
 
-/// The number of arguments that one command is given. Windows limits a command line to 32,767 characters. The number is even,
-/// so that an option stays with its value.
+/// The maximum number of arguments per invocation, because Windows limits a command line to 32,767
+/// characters. The number is even, so that an option is never separated from its value.
 const ARGUMENTS_PER_COMMAND: usize = 100;
 
 /// The mode of a submodule in an index or a tree.
 const SUBMODULE_MODE: &str = "160000";
 
-/// A file or a submodule of an index or a commit.
+/// A file or submodule in an index or a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The mode, in octal digits.
@@ -54,18 +56,19 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Whether the entry names a commit of another repository.
+    /// Whether the entry refers to a commit in another repository.
     pub fn is_submodule(&self) -> bool {
         self.mode == SUBMODULE_MODE
     }
 }
 
-/// The entries of an index or a commit, by their paths relative to the top of the working tree.
+/// The entries of an index or a commit, keyed by path relative to the root of the working tree.
 #[derive(Debug, Default)]
 pub struct Entries(pub BTreeMap<PathBuf, Entry>);
 
 impl Entries {
-    /// Reads records of the form `MODE WORD WORD<tab>PATH`, in which the id is the word with this index.
+    /// Parses records of the form `MODE FIELD FIELD<tab>PATH`, where the id is the field at
+    /// `id_index`.
     fn parse(listing: &[u8], id_index: usize) -> Self {
         let mut entries = BTreeMap::new();
         for record in records(listing) {
@@ -88,7 +91,7 @@ impl Entries {
         self.0.get(path)
     }
 
-    /// Whether a submodule has this path.
+    /// Whether there is a submodule at this path.
     pub fn has_submodule(&self, path: &Path) -> bool {
         self.get(path).is_some_and(Entry::is_submodule)
     }
@@ -99,7 +102,7 @@ impl Entries {
         submodules.map(|(path, entry)| (path.as_path(), entry.id.as_str()))
     }
 
-    /// Whether an entry has this path, or lies below it.
+    /// Whether there is an entry at or below this path.
     pub fn has_any_in(&self, path: &Path) -> bool {
         // Paths are ordered by their components, so those below a directory follow it directly.
         let mut following = self.0.range(path.to_owned()..);
@@ -112,22 +115,22 @@ impl Entries {
 /// A repository with a working tree: the user's, or one of its submodules.
 #[derive(Clone, Debug)]
 pub struct Repository {
-    /// The top of the working tree, an absolute path.
+    /// The absolute path of the working tree's root.
     pub top: PathBuf,
-    /// The directory in which git keeps the state of this working tree, an absolute path.
+    /// The absolute path of this working tree's git directory.
     pub git_dir: PathBuf,
-    /// Settings besides [`SETTINGS`].
+    /// Settings to apply in addition to [`SETTINGS`].
     settings: Vec<&'static str>,
 }
 
 impl Repository {
-    /// Finds the repository of a directory as git does, and so also by `GIT_DIR`.
+    /// Finds the repository for a directory as git does, which includes honouring `GIT_DIR`.
     pub fn discover(dir: &Path) -> Result<Self, BisectError> {
         let ask = |option: &str| {
             let argv = ["git", "rev-parse", option].map(OsString::from);
             match run_git(&argv, "rev-parse", dir, &[]) {
                 Ok(line) => Ok(to_path(line.strip_suffix(b"\n").unwrap_or(&line))),
-                Err(BisectError::Git { said, .. }) => Err(BisectError::NoRepository(said)),
+                Err(BisectError::Git { stderr, .. }) => Err(BisectError::NoRepository(stderr)),
                 Err(error) => Err(error),
             }
         };
@@ -140,8 +143,8 @@ impl Repository {
         Ok(repository)
     }
 
-    /// Switches the conversion to CR LF off if the working tree was made without it. Otherwise each script that git
-    /// writes would differ from those that the user has, and a shell could not run it.
+    /// Disables CRLF conversion if the working tree was checked out without it. Otherwise every
+    /// script that git writes would differ from the user's copy, and a shell could not run it.
     fn keep_line_endings(&mut self) -> Result<(), BisectError> {
         let mut settings = Vec::new();
         if self.is_set("core.autocrlf") {
@@ -161,12 +164,12 @@ impl Repository {
         Ok(())
     }
 
-    /// Returns the repository whose top is at this path, relative to this one's top. `None` if there is none, as in the
-    /// directory of a submodule that is not initialized.
+    /// Returns the repository rooted at `path`, relative to this repository. Returns `None` if
+    /// there is none, as for an uninitialized submodule.
     pub fn nested(&self, path: &Path) -> Option<Self> {
         let top = self.top.join(path);
         let mut git_dir = top.join(".git");
-        // In a submodule, this is usually a file that names the directory.
+        // In a submodule, `.git` is usually a file that points to the git directory.
         if let Ok(link) = flotilla_os::read(&git_dir) {
             let named = link.strip_prefix(b"gitdir: ")?.trim_ascii_end();
             git_dir = top.join(to_path(named)).real_path().ok()?;
@@ -209,7 +212,7 @@ impl Repository {
         value.is_ok_and(|value| value == "true")
     }
 
-    /// Returns the id of the commit that a revision names, if the repository has it.
+    /// Resolves a revision to a commit id, if the repository contains it.
     pub fn commit(&self, revision: &str) -> Result<Option<String>, BisectError> {
         let commit = format!("{revision}^{{commit}}");
         match self.text(["rev-parse", "--verify", "--end-of-options", &commit]) {
@@ -230,8 +233,9 @@ impl Repository {
         Ok(Entries::parse(&listing, 2))
     }
 
-    /// Returns the tracked files that differ from `HEAD`, in the index or in the working tree. A submodule counts only if
-    /// `with_submodules` is true, and it has another commit checked out.
+    /// Returns the tracked files that differ from `HEAD`, in the index or the working tree. A
+    /// submodule is included only if `with_submodules` is true and it has a different commit
+    /// checked out.
     pub fn changes(&self, with_submodules: bool) -> Result<Vec<PathBuf>, BisectError> {
         let submodules = if with_submodules {
             "--ignore-submodules=dirty"
@@ -246,13 +250,13 @@ impl Repository {
             "--untracked-files=no",
             submodules,
         ])?;
-        // Two letters and a blank come before each path.
+        // Each path is preceded by two status letters and a space.
         let paths = records(&listing).filter_map(|record| record.get(3..));
         Ok(paths.map(to_path).collect())
     }
 
-    /// Returns the tracked files that git does not look at: those that are marked assume-unchanged or skip-worktree. A sparse
-    /// checkout gives the second mark to the files that it leaves out.
+    /// Returns the tracked files whose changes git ignores: those marked assume-unchanged or
+    /// skip-worktree. A sparse checkout sets skip-worktree on the files that it excludes.
     pub fn unwatched(&self) -> Result<Vec<PathBuf>, BisectError> {
         let listing = self.run(["ls-files", "-v", "-z"])?;
         let marked = records(&listing).filter(|record| !record.starts_with(b"H "));
@@ -260,14 +264,15 @@ impl Repository {
         Ok(paths.map(to_path).collect())
     }
 
-    /// Returns those of these files that are neither tracked nor ignored.
+    /// Returns the subset of `files` that is neither tracked nor ignored.
     pub fn untracked(&self, files: &[&Path]) -> Result<Vec<PathBuf>, BisectError> {
         let command = ["ls-files", "--others", "--exclude-standard", "-z", "--"];
         let listing = self.run_for_each(&command, files)?;
         Ok(records(&listing).map(to_path).collect())
     }
 
-    /// Runs a command with these further arguments, in as many parts as it takes, and not at all without any.
+    /// Runs a command with `arguments` appended, in batches like xargs. Does nothing if there are
+    /// no arguments.
     pub fn run_for_each(
         &self,
         command: &[&str],
@@ -281,7 +286,7 @@ impl Repository {
         Ok(printed)
     }
 
-    /// Runs a command, and returns what it prints as text, without the last line break.
+    /// Runs a command and returns its stdout as a string, without the trailing newline.
     pub fn text(
         &self,
         words: impl IntoIterator<Item = impl AsRef<OsStr>>,
@@ -290,7 +295,7 @@ impl Repository {
         Ok(String::from_utf8_lossy(&printed).trim_end().to_owned())
     }
 
-    /// Runs a command at the top of the working tree, and returns what it prints.
+    /// Runs a command in the root of the working tree and returns its stdout.
     pub fn run(
         &self,
         words: impl IntoIterator<Item = impl AsRef<OsStr>>,
@@ -298,14 +303,14 @@ impl Repository {
         self.run_in(&self.top, words)
     }
 
-    /// Runs a command in a directory. git does not remove that directory, even if no file is left in it.
+    /// Runs a command in `dir`. git does not remove that directory, even if it becomes empty.
     pub fn run_in(
         &self,
         dir: &Path,
         words: impl IntoIterator<Item = impl AsRef<OsStr>>,
     ) -> Result<Vec<u8>, BisectError> {
         let mut argv: Vec<OsString> = vec!["git".into(), "--literal-pathspecs".into()];
-        // With both named, git cannot fall back on the repository above a damaged submodule.
+        // Passing both stops git from falling back to the parent repository of a damaged submodule.
         argv.extend(["--git-dir".into(), self.git_dir.clone().into()]);
         argv.extend(["--work-tree".into(), self.top.clone().into()]);
         for setting in SETTINGS.iter().chain(&self.settings) {
@@ -318,7 +323,7 @@ impl Repository {
         run_git(&argv, &command.to_string_lossy(), dir, &unset_env)
     }
 
-    /// Creates an empty repository at a path below the top, whose ids have as many digits as `commit`.
+    /// Creates an empty nested repository at `path`, with the same object format as `commit`.
     pub fn create_nested(&self, path: &Path, commit: &str) -> Result<(), BisectError> {
         let format = if commit.len() == 64 { "sha256" } else { "sha1" };
         let format = format!("--object-format={format}");
@@ -330,7 +335,7 @@ impl Repository {
     }
 }
 
-/// Runs git to its end. `command` names it in an error.
+/// Runs git to completion. `command` identifies the invocation in errors.
 fn run_git(
     argv: &[OsString],
     command: &str,
@@ -341,7 +346,7 @@ fn run_git(
         argv,
         dir,
         unset_env,
-        // No reaper knows this run. One that ended git could leave half a checkout.
+        // Use a run id that no reaper watches: killing git could leave a half-finished checkout.
         run: &RunId::random(),
         timeout: Duration::MAX,
     };
@@ -351,17 +356,17 @@ fn run_git(
     }
     Err(BisectError::Git {
         command: command.to_owned(),
-        said: output.stderr.text().trim_end().to_owned(),
+        stderr: output.stderr.text().trim_end().to_owned(),
     })
 }
 
-/// Splits what git prints with `-z`.
+/// Splits the output of a git command run with `-z`.
 pub fn records(listing: &[u8]) -> impl Iterator<Item = &[u8]> {
     let records = listing.split(|byte| *byte == 0);
     records.filter(|record| !record.is_empty())
 }
 
-/// Returns the path that git has printed.
+/// Converts a path in git's output to a `PathBuf`.
 pub fn to_path(bytes: &[u8]) -> PathBuf {
     os_string(bytes).into()
 }

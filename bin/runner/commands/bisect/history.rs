@@ -7,7 +7,8 @@ use super::error::BisectError;
 use super::git::Repository;
 use super::search::Search;
 
-/// The options with which `git log` prints one commit in the given format alone, whatever the user's settings are.
+/// Arguments that make `git log` print a single commit in exactly the given format, regardless of
+/// user settings.
 const LOG_ONE: [&str; 5] = [
     "log",
     "-1",
@@ -16,7 +17,8 @@ const LOG_ONE: [&str; 5] = [
     "--date=default",
 ];
 
-/// The command that prints only the paths that one commit changes, each followed by NUL, whatever the user's settings are.
+/// Arguments that print only the NUL-terminated paths changed by a commit, regardless of user
+/// settings.
 const CHANGED_NAMES: [&str; 8] = [
     "diff-tree",
     "-r",
@@ -43,7 +45,7 @@ impl History {
         }
     }
 
-    /// Returns the commit of a revision, if it is an ancestor of the starting commit.
+    /// Resolves a revision to a commit, which must be an ancestor of the starting commit.
     pub fn ancestor(&self, revision: &str) -> Result<String, BisectError> {
         let Some(commit) = self.repository.commit(revision)? else {
             return Err(BisectError::NoRevision(revision.into()));
@@ -55,7 +57,7 @@ impl History {
         Ok(commit)
     }
 
-    /// Returns the search among the commits after a good one.
+    /// Creates a search over the commits after `good`.
     pub fn search(&self, good: &str) -> Result<Search, BisectError> {
         let range = format!("{good}..{}", self.start);
         let command = [
@@ -69,7 +71,7 @@ impl History {
         Ok(Search::new(&self.repository.text(command)?, good))
     }
 
-    /// Returns the commits after a good one, oldest first.
+    /// Returns the commits after `good`, oldest first.
     pub fn commits_after(&self, good: &str) -> Result<Vec<String>, BisectError> {
         let range = format!("{good}..{}", self.start);
         let listing =
@@ -78,7 +80,8 @@ impl History {
         Ok(listing.lines().map(String::from).collect())
     }
 
-    /// Returns the absolute paths of the files and submodules in which these commits differ from their parents.
+    /// Returns the absolute paths of the files and submodules in which these commits differ from
+    /// their parents.
     pub fn changed_by(&self, commits: &[String]) -> Result<BTreeSet<PathBuf>, BisectError> {
         let mut changed = BTreeSet::new();
         for commit in commits {

@@ -1,12 +1,13 @@
 //! `runner bisect`: finds the commit that made tests fail.
 //!
-//! The question is fixed at the start, and only the engine varies. The command line is resolved once, and each commit is
-//! built as it is, but tested with the [`pinned`] files of the starting commit. A commit is bad as soon as a test fails once
-//! in the way of the [`question`]. It is good only after so many passes that a flaky failure would hardly have stayed
-//! hidden: see [`confidence`]. Anything else skips it.
+//! The failure to look for (the [`question`]) is fixed at the start, and only the engine varies.
+//! The command line is resolved once. Each commit is built unmodified, but tested with the
+//! [`pinned`] files from the starting commit. A commit is bad as soon as a test reproduces the
+//! failure once. It is good only after enough passes to rule out a flaky failure: see
+//! [`confidence`]. In any other case, it is skipped.
 //!
-//! [`bisection`] has the steps. It asks the [`search`] which commit of the [`history`] is next, and has the [`checkout`] move
-//! there, the [`build`] run, and the [`tester`] run the tests.
+//! [`bisection`] drives the process: [`search`] picks the next commit from the [`history`],
+//! [`checkout`] moves to it, [`build`] builds it, and [`tester`] runs the tests.
 
 mod bisection;
 mod build;
@@ -31,7 +32,7 @@ use flotilla_run::helper_commands::reaper_command;
 use flotilla_run::request::{Environment, LastRun, Outputs};
 use flotilla_run::{Request, RunContext};
 
-use self::bisection::{Answer, Bisection, say};
+use self::bisection::{Bisection, FirstBad, print_progress};
 use self::build::Build;
 use self::checkout::Checkout;
 use self::error::BisectError;
@@ -43,25 +44,28 @@ use self::tester::Tester;
 use super::error::CommandError;
 use crate::runner::args::help::shown_under;
 use crate::runner::args::{self, from_matches};
-use crate::runner::resolve::{Mode, resolve, tell};
+use crate::runner::resolve::{Mode, print_note, resolve};
 
-/// The options of `runner bisect` besides those of a run.
+/// The options that `runner bisect` adds to those of a run.
 #[derive(Debug, Args)]
 #[command(next_help_heading = heading::BISECTION)]
 pub struct BisectArgs {
-    /// Shell command that builds the engine, in this directory. A commit on which it fails is skipped.
+    /// Shell command that builds the engine, run in this directory. Commits that fail to build are
+    /// skipped.
     #[arg(long, value_name = "COMMAND", required_unless_present = "reset")]
     build: Option<String>,
 
-    /// A revision at which the tests pass [default: the commit of the last recorded run in which they did].
+    /// A revision at which the tests pass [default: the commit of the last recorded run in which
+    /// they did].
     #[arg(long, value_name = "REV")]
     good: Option<String>,
 
-    /// Take a commit for bad however the tests fail. By default it is skipped if they fail in another way than now.
+    /// Treat a commit as bad however the tests fail. By default, it is skipped if they fail
+    /// differently than they do now.
     #[arg(long)]
     any_failure: bool,
 
-    /// Time limit for each build. A commit that takes longer is skipped.
+    /// Timeout for each build. Commits that take longer are skipped.
     #[arg(long, value_name = "SECONDS", default_value_t = 4 * 3600)]
     build_timeout: u32,
 
@@ -73,7 +77,7 @@ pub struct BisectArgs {
 impl From<BisectError> for CommandError {
     fn from(error: BisectError) -> Self {
         let code = error.exit_code();
-        Self::Own(Box::new(error), code)
+        Self::Specific(Box::new(error), code)
     }
 }
 
@@ -91,9 +95,9 @@ pub(super) fn command() -> Command {
         .long_about(None)
         .after_help(
             "Example:\n  runner bisect mjsunit/array-sort --build 'ninja -C out d8' --good main~50\n\n\
-             The options of a run can be given too, such as --shell, --variants or --ssh. \
+             Run options are also accepted, such as --shell, --variants or --ssh. \
              Each commit is tested with the tests and settings of the one that is checked out. \
-             The working tree must be clean. It is restored at the end, also after Ctrl-C.\n\n\
+             The working tree must be clean. It is restored at the end, even after Ctrl-C.\n\n\
              Exit codes:\n  0  the commit was found\n  1  it is one of several that could not be judged\n  \
              2  an invalid option, or nothing to bisect\n  3  interrupted\n  4  terminated\n  5  git failed",
         )
@@ -123,11 +127,12 @@ pub(super) fn main(
         )
         .into());
     }
-    let mut request = resolve(&args, &Mode::Once, environment, &tell)?;
+    let mut request = resolve(&args, &Mode::Once, environment, &print_note)?;
     check_options(&request)?;
     if request.selection.rerun_failed.is_some() || !request.selection.filters.is_empty() {
-        // These ask the history and git, whose answers the first build may change.
-        let snapshot = flotilla_run::recall(&request)?;
+        // These options query the history and git, and the first build may change the results, so
+        // take a snapshot now.
+        let snapshot = flotilla_run::take_snapshot(&request)?;
         if snapshot.rerun.as_ref().is_some_and(LastRun::is_empty) {
             return Err(BisectError::NothingFailed.into());
         }
@@ -140,7 +145,8 @@ pub(super) fn main(
     Ok(result?)
 }
 
-/// Refuses the options that a bisection would have to ignore. The same settings in a file are meant for ordinary runs.
+/// Rejects command-line options that a bisection would have to ignore. The same settings in a file
+/// are meant for ordinary runs, so they are allowed.
 fn check_options(request: &Request) -> Result<(), BisectError> {
     let Request {
         policy, outputs, ..
@@ -156,12 +162,12 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
     }
     if policy.repeats != configured.policy.repeats || policy.retries != configured.policy.retries {
         return Err(BisectError::Option(
-            "options for repeats: it finds out how many are needed",
+            "options for repeats: it determines how many are needed",
         ));
     }
     if request.machines.listens() {
         return Err(BisectError::Option(
-            "--listen: workers end with the first run; pass --no-network",
+            "--listen: workers exit after the first run\nhelp: pass --no-network",
         ));
     }
     if policy.baseline.is_some() {
@@ -173,7 +179,7 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
     Ok(())
 }
 
-/// Searches, restores the checkout however that has ended, and prints the answer.
+/// Runs the search, restores the checkout whatever happens, and prints the first bad commit.
 fn bisect(
     request: Request,
     args: &BisectArgs,
@@ -188,7 +194,7 @@ fn bisect(
         good = Some((revision.as_str(), history.ancestor(revision)?));
     }
 
-    // From here on, a signal no longer ends the process.
+    // From here on, a signal no longer terminates the process.
     let context = RunContext::new(&Outputs::default());
     checkout.begin()?;
     let bisection = Bisection {
@@ -200,20 +206,20 @@ fn bisect(
         pinned: Pinned::default(),
         pins_before_build: false,
     };
-    let answer = bisection.run(good);
+    let first_bad = bisection.run(good);
     let restored = checkout.restore();
-    // The answer has taken long to find, so it is printed even if the checkout cannot be restored.
-    let result = answer.and_then(|answer| print(&answer, &history));
+    // The search took a long time, so print its result even if the checkout cannot be restored.
+    let result = first_bad.and_then(|first_bad| print(&first_bad, &history));
     match restored {
         Ok(true) => {
-            say(
+            print_progress(
                 "\nThe working tree is restored. Build again, because the current build is from another commit.",
             );
         }
         Ok(false) => {}
         Err(error) => {
             if let Err(earlier) = result {
-                flotilla_run::tell_error(&earlier);
+                flotilla_run::print_error(&earlier);
             }
             return Err(BisectError::NotRestored(Box::new(error)));
         }
@@ -221,29 +227,29 @@ fn bisect(
     result
 }
 
-/// Prints the answer, and returns its exit code.
-fn print(answer: &Answer, history: &History) -> Result<ExitCode, BisectError> {
-    match answer {
-        Answer::Commit(commit) => {
-            say(&format!(
+/// Prints the result of the search, and returns the exit code.
+fn print(first_bad: &FirstBad, history: &History) -> Result<ExitCode, BisectError> {
+    match first_bad {
+        FirstBad::Commit(commit) => {
+            print_progress(&format!(
                 "\nThe first bad commit:\n{}",
                 history.description(commit)?
             ));
             Ok(ExitCode::Success)
         }
-        Answer::Range {
+        FirstBad::Range {
             commits,
             has_other_failure,
         } => {
-            say(
+            print_progress(
                 "\nSome commits could not be judged. The first bad commit could be any of these, oldest first:",
             );
             for commit in commits {
-                say(&format!("  {}", history.title(commit)?));
+                print_progress(&format!("  {}", history.title(commit)?));
             }
             if *has_other_failure {
-                say(
-                    "With --any-failure, a commit at which the tests fail in another way counts as bad.",
+                print_progress(
+                    "With --any-failure, a commit at which the tests fail in another way is treated as bad.",
                 );
             }
             Ok(ExitCode::Failed)
@@ -253,14 +259,14 @@ fn print(answer: &Answer, history: &History) -> Result<ExitCode, BisectError> {
 
 /// Runs `--reset`.
 fn reset(here: &Path) -> Result<ExitCode, BisectError> {
-    // A signal must not end the process between two steps.
+    // Catch signals, so that none can terminate the process between two steps.
     let _context = RunContext::new(&Outputs::default());
     if checkout::reset(&Repository::discover(here)?)? {
-        say(
+        print_progress(
             "The working tree is restored. Build again, because the current build may be from another commit.",
         );
     } else {
-        say("No bisection is in progress.");
+        print_progress("No bisection is in progress.");
     }
     Ok(ExitCode::Success)
 }

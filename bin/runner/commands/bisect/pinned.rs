@@ -1,7 +1,9 @@
-//! Decides which files are those of the starting commit at every step, so that only the engine varies.
+//! Decides which files are pinned to their starting-commit versions, so that only the engine
+//! varies.
 //!
-//! If a test followed each commit, a bisection would blame the commit that added an assertion instead of the one that broke
-//! the engine. If a part of the engine did not, it would miss the commits that changed that part.
+//! If a test changed with each commit, a bisection would blame the commit that added an assertion
+//! instead of the one that broke the engine. If part of the engine were pinned, it would miss the
+//! commits that changed that part.
 
 use std::collections::{BTreeSet, HashSet};
 use std::ffi::OsStr;
@@ -15,16 +17,17 @@ use flotilla_os::ReadRoot;
 use flotilla_run::tree::mentions;
 use flotilla_suites::TestSources;
 
-/// The names of the parts of V8's and Node's own runners that lie among the tests. They fit only the runner of their commit.
-const OWN_RUNNER: [&str; 2] = ["testcfg.py", "testpy"];
-/// The extensions of the sources of compiled tests. They fit only the engine of their commit.
+/// The parts of V8's and Node's upstream runners that live among the tests. They only work with the
+/// runner from the same commit.
+const UPSTREAM_RUNNER: [&str; 2] = ["testcfg.py", "testpy"];
+/// Source extensions of compiled tests, which only work with the engine from the same commit.
 const COMPILED: [&str; 10] = ["c", "cc", "cpp", "cxx", "h", "hh", "hpp", "rs", "go", "zig"];
-/// The directory in the root that has a harness by convention, as in test262.
+/// The top-level directory that conventionally contains the harness, as in test262.
 const HARNESS: &str = "harness";
 /// The extension of V8's and Node's status files.
 const STATUS: &str = "status";
 
-/// What is known of the files of the failing tests at the starting commit. All paths are absolute.
+/// What is known about the failing tests' files at the starting commit. All paths are absolute.
 pub struct TestFiles {
     /// The root of the tree.
     pub root: ReadRoot,
@@ -32,36 +35,40 @@ pub struct TestFiles {
     pub cases: Vec<TestCase>,
     /// Where their suites are.
     pub sources: TestSources,
-    /// The files of settings, lists and hosts.
+    /// The settings, list and host files.
     pub settings: Vec<PathBuf>,
-    /// The engine that `--shell` names.
+    /// The engine specified by `--shell`.
     pub shell: Option<PathBuf>,
 }
 
 /// The files and directories that are taken from the starting commit, by their absolute paths.
 #[derive(Clone, Debug, Default)]
 pub struct Pinned {
-    /// Directories of tests. What is compiled, and what belongs to a tree's own runner, is not pinned in them.
+    /// Test directories. Compiled sources and upstream runner files inside them are not pinned.
     directories: BTreeSet<PathBuf>,
     /// The tests' own files, their harness and the settings.
     files: BTreeSet<PathBuf>,
-    /// What the tests need outside of their directories, and may be either a harness or an engine that is not compiled.
-    pub doubtful: BTreeSet<PathBuf>,
-    /// Those of `doubtful` that are as likely to be either, because nothing declares them a part of the tests. An answer
-    /// must not depend on them.
-    pub ambiguous: BTreeSet<PathBuf>,
-    /// The untracked files that the commands of tests name, such as the engine. Most likely the build makes them.
+    /// Files that the tests need outside their directories, which may be either a harness or an
+    /// interpreted engine.
+    pub maybe_harness: BTreeSet<PathBuf>,
+    /// The subset of `maybe_harness` that nothing declares as part of the tests, and that could
+    /// therefore equally be the engine. If the history changes any of them, the search is repeated
+    /// with them unpinned.
+    pub maybe_engine: BTreeSet<PathBuf>,
+    /// Untracked files referenced by test commands, such as the engine. They are most likely build
+    /// outputs.
     pub built: BTreeSet<PathBuf>,
-    /// The untracked copies of tests and harnesses that the tests run instead of the tracked originals. They must stay
-    /// as the build of the starting commit made them.
+    /// Untracked copies of tests and harnesses that run instead of the tracked originals. They must
+    /// stay as the starting commit's build produced them.
     pub copies: BTreeSet<PathBuf>,
-    /// The paths that these built files name. A submodule that has one of them is a library of the engine.
+    /// The paths referenced by the built files. A submodule that contains one of them is a library
+    /// of the engine.
     named_by_engine: BTreeSet<PathBuf>,
-    /// The engine, which is not pinned wherever it is.
+    /// The engine, which is never pinned, wherever it is.
     shell: Option<PathBuf>,
-    /// The extensions of the files that are not pinned in directories.
-    following: BTreeSet<&'static str>,
-    /// Whether nothing but status files is pinned in directories.
+    /// The extensions of files that are not pinned, even inside pinned directories.
+    unpinned_extensions: BTreeSet<&'static str>,
+    /// Whether only status files are pinned inside the directories.
     has_only_status_files: bool,
 }
 
@@ -74,14 +81,15 @@ impl Pinned {
         }
     }
 
-    /// Pins the files of tests. `top` is that of the repository, and `tracked` has its files and those of its submodules.
+    /// Pins the files of `tests`. `top` is the repository root, and `tracked` lists the tracked
+    /// files, including those of submodules.
     pub fn new(tests: &TestFiles, top: &Path, tracked: &HashSet<PathBuf>) -> Self {
         let mut pinned = Self {
             shell: tests
                 .shell
                 .as_deref()
                 .and_then(|shell| with_target(shell).last()),
-            following: COMPILED.into(),
+            unpinned_extensions: COMPILED.into(),
             ..Self::default()
         };
         for directory in &tests.sources.directories {
@@ -97,7 +105,7 @@ impl Pinned {
         }
         for input in &tests.sources.inputs {
             if !tests.root.starts_with(normalize(input)) {
-                pinned.add_doubtful(input);
+                pinned.add_maybe_harness(input);
             }
         }
         for case in &tests.cases {
@@ -112,16 +120,18 @@ impl Pinned {
         pinned
     }
 
-    /// Finds the files that the build has copied from the tests. Each commit's build would copy its own version of them.
+    /// Finds the files that the build copied from the tests. Otherwise each commit's build would
+    /// copy its own version of them.
     fn add_copies(&mut self, tracked: &HashSet<PathBuf>) {
         for path in self.built.union(&self.files) {
             if tracked.contains(path) || self.shell.as_ref() == Some(path) {
                 continue;
             }
-            // A file that a command only names may be a copy of the engine, so its original must belong to the tests.
+            // A file that a command merely references may be a copy of the engine, so require that
+            // its original belongs to the tests.
             let is_test = self.files.contains(path);
             let belongs_to_tests = |original: &Path| {
-                is_test || (self.covers(original) && !contains(&self.doubtful, original))
+                is_test || (self.covers(original) && !contains(&self.maybe_harness, original))
             };
             let mut originals = tracked.iter().filter(|original| is_copy(path, original));
             if originals.any(|original| belongs_to_tests(original)) {
@@ -139,10 +149,11 @@ impl Pinned {
         tracked: &HashSet<PathBuf>,
     ) {
         if let Some(source) = case.source_file() {
-            // The tests of a compiler are scripts to it, and so are the headers beside them.
+            // If the test itself has a compiled extension such as `.c`, the engine is a compiler.
+            // Such files, including headers, are then test inputs and must be pinned.
             let extension = Path::new(source).extension();
-            if self.is_following(extension) {
-                self.following.clear();
+            if self.is_unpinned_extension(extension) {
+                self.unpinned_extensions.clear();
             }
             self.files.extend(with_target(&tests.root.join(source)));
         }
@@ -161,8 +172,8 @@ impl Pinned {
                 self.built.insert(path);
             }
         }
-        scripts.retain(|script| !self.is_following(script.extension()));
-        // A script that starts a product of the build is a wrapper around the engine.
+        scripts.retain(|script| !self.is_unpinned_extension(script.extension()));
+        // A script that launches a build output is a wrapper around the engine.
         let mut started = scripts
             .iter()
             .flat_map(|script| mentions::in_script(script, &tests.root));
@@ -172,9 +183,9 @@ impl Pinned {
             if self.is_in_directory(&script) {
                 self.files.extend(with_target(&script));
             } else if has_engine {
-                self.add_doubtful(&script);
+                self.add_maybe_harness(&script);
             } else {
-                self.add_ambiguous(&script);
+                self.add_maybe_engine(&script);
             }
         }
 
@@ -186,48 +197,49 @@ impl Pinned {
         for path in loaded {
             if self.is_in_directory(&path) {
                 self.files.extend(with_target(&path));
-            } else if !self.is_following(path.extension()) {
-                // A test may load its harness in this way, or the library that it tests.
-                self.add_ambiguous(&path);
+            } else if !self.is_unpinned_extension(path.extension()) {
+                // A test may load either its harness or the library under test this way.
+                self.add_maybe_engine(&path);
             }
         }
     }
 
-    fn add_ambiguous(&mut self, path: &Path) {
+    fn add_maybe_engine(&mut self, path: &Path) {
         if !self.covers(path) {
-            self.add_doubtful(path);
-            self.ambiguous.extend(with_target(path));
+            self.add_maybe_harness(path);
+            self.maybe_engine.extend(with_target(path));
         }
     }
 
-    fn add_doubtful(&mut self, path: &Path) {
+    fn add_maybe_harness(&mut self, path: &Path) {
         for path in with_target(path) {
             if !self.covers(&path) {
-                self.doubtful.insert(path);
+                self.maybe_harness.insert(path);
             }
         }
     }
 
-    /// Returns the same files without the [doubtful](Self::doubtful) ones.
-    pub fn without_doubtful(&self) -> Self {
+    /// Returns the same files without those in [`Self::maybe_harness`].
+    pub fn without_maybe_harness(&self) -> Self {
         Self {
-            doubtful: BTreeSet::new(),
-            ambiguous: BTreeSet::new(),
+            maybe_harness: BTreeSet::new(),
+            maybe_engine: BTreeSet::new(),
             ..self.clone()
         }
     }
 
-    /// Pins those of these files that could be a harness, as [doubtful](Self::doubtful) ones, and returns them.
+    /// Pins the subset of `files` that could be a harness, in [`Self::maybe_harness`], and
+    /// returns it.
     pub fn add_possible_harnesses(&mut self, files: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
         let mut added = Vec::new();
         for file in files {
             let is_below = |path: &PathBuf| path != file && path.starts_with(file);
             let is_library = self.named_by_engine.iter().any(is_below);
-            if is_library || self.covers(file) || self.is_following(file.extension()) {
+            if is_library || self.covers(file) || self.is_unpinned_extension(file.extension()) {
                 continue;
             }
-            self.doubtful.insert(file.clone());
-            // The engine and the tree's own runner cannot be pinned.
+            self.maybe_harness.insert(file.clone());
+            // The engine and the upstream runner cannot be pinned.
             if self.covers(file) {
                 added.push(file.clone());
             }
@@ -235,13 +247,13 @@ impl Pinned {
         added
     }
 
-    /// Lets the [ambiguous](Self::ambiguous) files follow each commit.
-    pub fn release_ambiguous(&mut self) {
-        self.doubtful = &self.doubtful - &std::mem::take(&mut self.ambiguous);
+    /// Unpins the files in [`Self::maybe_engine`].
+    pub fn unpin_maybe_engine(&mut self) {
+        self.maybe_harness = &self.maybe_harness - &std::mem::take(&mut self.maybe_engine);
     }
 
-    /// Returns the status files of V8 and Node.js in the pinned directories.
-    pub fn status_files(&self) -> Self {
+    /// Returns a set that pins only the V8 and Node.js status files in the pinned directories.
+    pub fn only_status_files(&self) -> Self {
         Self {
             directories: self.directories.clone(),
             has_only_status_files: true,
@@ -260,27 +272,27 @@ impl Pinned {
         if self.shell.as_deref() == Some(path) {
             return false;
         }
-        let is_own_runner = |name: &OsStr| OWN_RUNNER.iter().any(|own| name == *own);
-        if path.iter().rev().take(2).any(is_own_runner) {
+        let is_upstream_runner = |name: &OsStr| UPSTREAM_RUNNER.iter().any(|own| name == *own);
+        if path.iter().rev().take(2).any(is_upstream_runner) {
             return false;
         }
-        if contains(&self.files, path) || contains(&self.doubtful, path) {
+        if contains(&self.files, path) || contains(&self.maybe_harness, path) {
             return true;
         }
         if self.has_only_status_files && path.extension() != Some(STATUS.as_ref()) {
             return false;
         }
-        self.is_in_directory(path) && !self.is_following(path.extension())
+        self.is_in_directory(path) && !self.is_unpinned_extension(path.extension())
     }
 
-    /// Whether this path is pinned, or anything below it.
+    /// Whether this path, or anything below it, is pinned.
     pub fn touches(&self, path: &Path) -> bool {
         let has_any_below = |paths: &BTreeSet<PathBuf>| {
             // Paths are ordered by their components, so those below a directory follow it directly.
             let mut following = paths.range::<Path, _>((Excluded(path), Unbounded));
             following.next().is_some_and(|next| next.starts_with(path))
         };
-        let all = [&self.directories, &self.files, &self.doubtful];
+        let all = [&self.directories, &self.files, &self.maybe_harness];
         self.covers(path) || all.into_iter().any(has_any_below)
     }
 
@@ -288,18 +300,18 @@ impl Pinned {
         contains(&self.directories, path)
     }
 
-    fn is_following(&self, extension: Option<&OsStr>) -> bool {
+    fn is_unpinned_extension(&self, extension: Option<&OsStr>) -> bool {
         let extension = extension.and_then(OsStr::to_str);
-        extension.is_some_and(|extension| self.following.contains(extension))
+        extension.is_some_and(|extension| self.unpinned_extensions.contains(extension))
     }
 }
 
-/// Whether a path is one of these, or lies below one.
+/// Whether `path` is at or below one of `paths`.
 fn contains(paths: &BTreeSet<PathBuf>, path: &Path) -> bool {
     path.ancestors().any(|above| paths.contains(above))
 }
 
-/// Whether a path is another file with the name and the content of `original`.
+/// Whether `path` is a distinct file with the same name and content as `original`.
 fn is_copy(path: &Path, original: &Path) -> bool {
     if path.file_name() != original.file_name()
         || path.real_path().ok() == original.real_path().ok()
@@ -312,7 +324,7 @@ fn is_copy(path: &Path, original: &Path) -> bool {
     }
 }
 
-/// Returns a path, and where it leads if it has links.
+/// Returns the normalized path, and also its target with symlinks resolved.
 fn with_target(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     [normalize(path)].into_iter().chain(path.real_path().ok())
 }

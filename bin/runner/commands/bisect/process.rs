@@ -1,7 +1,7 @@
-//! Runs the commands of a bisection: git and the build.
+//! Spawns the subprocesses of a bisection: git and the build.
 //!
-//! Each command has a process group of its own, so Ctrl-C reaches none of them. The build is ended through a switch, and
-//! git always finishes what it has begun.
+//! Each command runs in its own process group, so Ctrl-C does not reach it. The build is stopped
+//! through a stop switch, and git always runs to completion.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,30 +14,30 @@ use flotilla_os::process::{Launch, Launcher, Limits, RunId, StopSwitch, Worker};
 
 use super::error::BisectError;
 
-/// The number of bytes that are kept of what a command prints: enough for git to list the files of any repository.
+/// The maximum captured output, in bytes: enough for git to list the files of any repository.
 const MAX_OUTPUT: usize = 1 << 30;
-/// The time between SIGTERM and SIGKILL for a command that takes too long.
+/// The grace period between SIGTERM and SIGKILL for a command that times out.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// A command, with the environment of this process.
+/// A command that inherits this process's environment.
 pub struct Process<'a> {
     /// The program and its arguments.
     pub argv: &'a [OsString],
-    /// The current directory.
+    /// The working directory.
     pub dir: &'a Path,
     /// Variables that the command must not see.
     pub unset_env: &'a [String],
-    /// The run whose reaper ends the command if this process is killed.
+    /// The run whose reaper kills the command if this process is killed.
     pub run: &'a RunId,
-    /// The time limit.
+    /// The timeout.
     pub timeout: Duration,
 }
 
 impl Process<'_> {
-    /// Runs the command until it ends or the switch is raised.
+    /// Runs the command until it exits or `switch` stops it.
     ///
     /// # Errors
-    /// The command does not start.
+    /// Fails if the command cannot be spawned.
     pub fn output(&self, switch: &StopSwitch) -> Result<Output, BisectError> {
         let launcher = Launcher::new(ReadRoot::new(self.dir), std::env::vars_os().collect());
         let marker = self.run.value(LeaseId(0));

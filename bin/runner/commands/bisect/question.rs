@@ -1,4 +1,5 @@
-//! The question of a bisection: which tests fail at the starting commit, in which way, and how often.
+//! The failure that a bisection looks for (its "question"): which tests fail at the starting
+//! commit, in which ways, and at what rate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,52 +8,52 @@ use flotilla_messages::{Failure, Likeness};
 
 use super::confidence::FailureRate;
 
-/// What one run of a test came to.
+/// The result of one run of a test.
 #[derive(Clone, Debug)]
 pub enum Sample {
     /// The test passed.
     Passed,
     /// The test failed.
     Failed(Box<Failure>),
-    /// The run says nothing about the engine, for this reason.
-    Void(String),
+    /// The run is inconclusive, for this reason.
+    Inconclusive(String),
 }
 
 impl Sample {
-    /// Whether the run says nothing about the engine.
-    pub fn is_void(&self) -> bool {
-        self.void_reason().is_some()
+    /// Whether the run is inconclusive.
+    pub fn is_inconclusive(&self) -> bool {
+        self.inconclusive_reason().is_some()
     }
 
-    /// Returns why the run says nothing about the engine, if it does not.
-    pub fn void_reason(&self) -> Option<&str> {
+    /// Returns the reason if the run is inconclusive.
+    pub fn inconclusive_reason(&self) -> Option<&str> {
         match self {
-            Self::Void(reason) => Some(reason),
+            Self::Inconclusive(reason) => Some(reason),
             Self::Passed | Self::Failed(_) => None,
         }
     }
 }
 
-/// The runs of tests at one commit, by the names that select the tests.
+/// The samples at one commit, keyed by the name that selects each test.
 pub type Samples = BTreeMap<String, Vec<Sample>>;
 
-/// What the tests say of a commit.
+/// The result of testing a commit.
 #[derive(Debug)]
 pub enum Finding {
-    /// All tests have passed in all runs.
+    /// All tests passed in all runs.
     Passes,
     /// The test with this name fails as it does at the starting commit.
     SameFailure(String),
-    /// A test fails in another way, which may hide the failure that is looked for.
+    /// A test fails differently, which may mask the failure being searched for.
     OtherFailure { test: String, failure: Box<Failure> },
-    /// A test did not run as often as it should have.
+    /// A test ran fewer times than required.
     NotRun { test: String, reason: String },
     /// No test could run, for this reason.
     Untestable(String),
 }
 
 impl Finding {
-    /// Returns the test that keeps the commit from being good, if it is a test that does.
+    /// Returns the test that prevents the commit from being good, if there is one.
     pub fn test(&self) -> Option<&str> {
         match self {
             Self::SameFailure(test)
@@ -83,19 +84,21 @@ impl fmt::Display for Finding {
 pub struct Symptom {
     /// The name of the test.
     pub test: String,
-    /// One of the failures of this kind.
+    /// A representative failure.
     pub failure: Failure,
-    /// The number of runs that have failed in this way.
+    /// The number of runs that failed in this way.
     pub count: u32,
-    /// Whether all of them have also printed the same besides. If so, a failure that prints something else is another one.
+    /// Whether the secondary output was also the same in all those runs. If so, a failure with
+    /// different secondary output is a different failure.
     is_steady: bool,
 }
 
 impl Symptom {
     fn add(&mut self, failure: &Failure) {
         self.count += 1;
-        self.is_steady &= !self.failure.has_other_hints(failure);
-        // Only some crashes of a run get a stack. Without one, any crash by the same signal would make a commit bad.
+        self.is_steady &= !self.failure.hints_differ(failure);
+        // Only some crashes in a run get a stack trace, so prefer one that has it. Without one, any
+        // crash with the same signal would make a commit bad.
         if self.failure.lacks_frames() {
             self.failure = failure.clone();
         }
@@ -105,7 +108,7 @@ impl Symptom {
 /// The failures that make a commit bad.
 #[derive(Clone, Debug)]
 pub struct Question {
-    /// Whether all failures of a test count as the same (`--any-failure`).
+    /// Whether all failures of a test are treated as the same (`--any-failure`).
     takes_any_failure: bool,
     /// The ways in which the tests fail.
     pub symptoms: Vec<Symptom>,
@@ -114,7 +117,7 @@ pub struct Question {
 }
 
 impl Question {
-    /// Creates a question about no failure yet.
+    /// Creates a question with no symptoms yet.
     pub fn new(takes_any_failure: bool) -> Self {
         Self {
             takes_any_failure,
@@ -123,7 +126,7 @@ impl Question {
         }
     }
 
-    /// Adds what was seen at the starting commit in this many runs of each test.
+    /// Adds samples from the starting commit, where each test ran `runs` times.
     pub fn measure(&mut self, samples: &Samples, runs: u32) {
         self.runs += runs;
         for (test, samples) in samples {
@@ -144,7 +147,8 @@ impl Question {
         }
     }
 
-    /// Returns the index of the symptom that this failure is. Two failures that cannot be told apart count as the same.
+    /// Returns the index of the symptom that matches this failure. Indistinguishable failures are
+    /// treated as the same.
     fn position(&self, test: &str, failure: &Failure) -> Option<usize> {
         self.symptoms.iter().position(|symptom| {
             symptom.test == test
@@ -153,29 +157,35 @@ impl Question {
         })
     }
 
-    /// Whether a failure at another commit is one of those at the start. An earlier failed check, or other last lines
-    /// beside a printed error, may be another bug, unless they differed from run to run at the start too.
+    /// Whether a failure at another commit matches one at the starting commit. An earlier failed
+    /// check, or different final lines next to a printed error, may indicate another bug, unless
+    /// they also varied between runs at the starting commit.
     fn is_known(&self, test: &str, failure: &Failure) -> bool {
         let Some(index) = self.position(test, failure) else {
             return false;
         };
         let symptom = &self.symptoms[index];
-        self.takes_any_failure || !(symptom.is_steady && symptom.failure.has_other_hints(failure))
+        self.takes_any_failure || !(symptom.is_steady && symptom.failure.hints_differ(failure))
     }
 
     /// Returns the names of the tests that fail, in order.
     pub fn tests(&self) -> Vec<String> {
-        let tests: BTreeSet<String> = self.symptoms.iter().map(|own| own.test.clone()).collect();
+        let tests: BTreeSet<String> = self
+            .symptoms
+            .iter()
+            .map(|symptom| symptom.test.clone())
+            .collect();
         Vec::from_iter(tests)
     }
 
-    /// Returns the rate of the most frequent symptom, which decides how long the measuring goes on.
+    /// Returns the rate of the most frequent symptom, which determines how long measuring
+    /// continues.
     pub fn highest_rate(&self) -> FailureRate {
         self.rate(self.symptoms.iter().map(|symptom| symptom.count).max())
     }
 
-    /// Returns the rate of the rarest symptom, which decides how often a good commit must pass: it may be the only one that
-    /// a bad commit has.
+    /// Returns the rate of the rarest symptom. This determines how many times a good commit must
+    /// pass, since it may be a bad commit's only symptom.
     pub fn lowest_rate(&self) -> FailureRate {
         self.rate(self.symptoms.iter().map(|symptom| symptom.count).min())
     }
@@ -187,15 +197,16 @@ impl Question {
         }
     }
 
-    /// Returns the name of a test that has failed in this many different ways, if one has.
-    pub fn test_with_ways(&self, ways: usize) -> Option<String> {
+    /// Returns a test that has failed in at least `ways` different ways, if any.
+    pub fn test_with_distinct_failures(&self, ways: usize) -> Option<String> {
         self.tests().into_iter().find(|test| {
             let own = self.symptoms.iter().filter(|symptom| symptom.test == *test);
             own.count() >= ways
         })
     }
 
-    /// Leaves out the symptoms that were too rare to measure. They count as other failures from now on.
+    /// Drops the symptoms that were too rare to measure. From now on, they are treated as unrelated
+    /// failures.
     pub fn drop_rare_symptoms(&mut self) {
         let runs = self.runs;
         self.symptoms.retain(|symptom| {
@@ -204,12 +215,12 @@ impl Question {
         });
     }
 
-    /// Leaves out a test.
+    /// Removes a test from the question.
     pub fn drop_test(&mut self, test: &str) {
         self.symptoms.retain(|symptom| symptom.test != test);
     }
 
-    /// Judges a commit at which each test was to run `runs` times.
+    /// Judges a commit at which each test should have run `runs` times.
     pub fn judge(&self, samples: &Samples, runs: u32) -> Finding {
         let mut other_failure = None;
         let mut not_run = None;
@@ -228,7 +239,7 @@ impl Question {
                             failure: failure.clone(),
                         });
                     }
-                    Sample::Void(why) => reason = Some(why.clone()),
+                    Sample::Inconclusive(why) => reason = Some(why.clone()),
                 }
             }
             if passes < runs && not_run.is_none() {

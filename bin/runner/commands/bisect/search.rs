@@ -1,12 +1,13 @@
-//! Chooses the commits to judge, and says what follows from their marks.
+//! The search algorithm: chooses the next commit to judge, and derives the result from the marks.
 //!
-//! `git bisect` takes it on trust that the ancestors of a good commit are good. So it blames a branch that forked from one
-//! of them, and only lacks a mend that the good commit has. This search judges each parent of the commit that it names. It
-//! ends with a range only if no commit is left whose mark could narrow it.
+//! `git bisect` assumes that the ancestors of a good commit are good, so it blames a branch that
+//! forked from one of them and merely lacks a fix that the good commit has. This search judges
+//! every parent of the commit that it reports. It only reports a range if no remaining commit could
+//! narrow it.
 
 use std::collections::HashMap;
 
-/// What a commit turned out to be.
+/// The result of judging a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mark {
     /// The tests pass.
@@ -24,7 +25,8 @@ pub enum Step {
     Judge(String),
     /// This commit is bad, and its parents are good.
     Found(String),
-    /// The first bad commit is one of these, oldest first. The last one is bad, and the others could not be judged.
+    /// The first bad commit is one of these, oldest first. The last one is bad, and the others
+    /// could not be judged.
     Range(Vec<String>),
 }
 
@@ -33,7 +35,8 @@ struct Commit {
     id: String,
     /// Indices of earlier commits.
     parents: Vec<usize>,
-    /// Whether it is the good commit or one of its ancestors. The search does not know the parents of such a commit.
+    /// Whether this is the good commit or one of its ancestors. The search does not know the
+    /// parents of such a commit.
     is_boundary: bool,
     mark: Option<Mark>,
 }
@@ -47,7 +50,8 @@ pub struct Search {
 }
 
 impl Search {
-    /// Reads what `git rev-list --topo-order --reverse --parents GOOD..START` prints: on each line a commit and its parents.
+    /// Parses the output of `git rev-list --topo-order --reverse --parents GOOD..START`: one commit
+    /// and its parents per line.
     pub fn new(listing: &str, good: &str) -> Self {
         let mut search = Self::default();
         for line in listing.lines() {
@@ -79,7 +83,7 @@ impl Search {
         index
     }
 
-    /// Records what a commit turned out to be.
+    /// Records the result of judging a commit.
     pub fn mark(&mut self, id: &str, mark: Mark) {
         if let Some(&index) = self.indices.get(id) {
             self.commits[index].mark = Some(mark);
@@ -94,7 +98,7 @@ impl Search {
             .count()
     }
 
-    /// Returns the number of commits that were judged to be bad, without the starting commit.
+    /// Returns the number of commits judged bad, excluding the starting commit.
     pub fn bad_steps(&self) -> usize {
         let earlier = self.commits.iter().rev().skip(1);
         earlier
@@ -102,7 +106,7 @@ impl Search {
             .count()
     }
 
-    /// Returns the commit to judge next, or the answer.
+    /// Returns the commit to judge next, or the result of the search.
     pub fn step(&self) -> Step {
         let cleared = self.cleared();
         let bad = self.first_bad(&cleared);
@@ -110,7 +114,7 @@ impl Search {
         if let Some(next) = self.choose(&suspects, &cleared) {
             return Step::Judge(self.id(next));
         }
-        // A parent that is only an ancestor of a good commit may still have the failure.
+        // A parent that is merely an ancestor of a good commit may still fail, so judge it too.
         let parents = &self.commits[bad].parents;
         for &parent in parents {
             if self.commits[parent].mark.is_none() {
@@ -120,7 +124,8 @@ impl Search {
         let has_bad_parent = parents
             .iter()
             .any(|&parent| self.commits[parent].mark == Some(Mark::Bad));
-        // A commit without parents may be where a shallow clone ends, so nothing shows that it brought the failure.
+        // A commit without parents may be the boundary of a shallow clone, so nothing proves that
+        // it introduced the failure.
         if suspects.len() == 1 && !parents.is_empty() && !has_bad_parent {
             return Step::Found(self.id(bad));
         }
@@ -131,7 +136,8 @@ impl Search {
         self.commits[index].id.clone()
     }
 
-    /// Returns for each commit whether it is good or the ancestor of a good one. Such a commit is not to blame.
+    /// Returns, for each commit, whether it is good or an ancestor of a good commit, and therefore
+    /// not to blame.
     fn cleared(&self) -> Vec<bool> {
         let mut cleared = vec![false; self.commits.len()];
         for (index, commit) in self.commits.iter().enumerate().rev() {
@@ -145,10 +151,11 @@ impl Search {
         cleared
     }
 
-    /// Returns the earliest bad commit whose failure can be that of the starting commit.
+    /// Returns the earliest bad commit that could have caused the starting commit's failure.
     ///
-    /// If a commit is bad although it is cleared, then its failure was mended on the way to a good commit. A branch that
-    /// forked from it lacks the mend, so that its commits are bad whatever they did. They count as skipped.
+    /// If a cleared commit is bad, its failure was fixed on the way to a good commit. A branch that
+    /// forked from it lacks the fix, so the branch's commits are bad whatever they changed. They
+    /// are treated as skipped.
     fn first_bad(&self, cleared: &[bool]) -> usize {
         let mut lacks_fix = vec![false; self.commits.len()];
         for (index, commit) in self.commits.iter().enumerate() {
@@ -181,11 +188,12 @@ impl Search {
         suspects
     }
 
-    /// Returns the suspect whose mark would tell the most, or `None` if all have one.
+    /// Returns the most informative suspect to judge, or `None` if all are marked.
     ///
-    /// That is the one in the middle. Skipped commits tend to come in stretches, though, so the middle is taken of a gap
-    /// between them. The two outer gaps come first: they lead to the ends of a stretch, and if the first bad commit lies
-    /// outside of it, nothing within needs to be built.
+    /// That is normally the middle one. Skipped commits tend to be consecutive, though, so this
+    /// picks the middle of a gap between them. The two outer gaps come first: they converge on the
+    /// ends of a skipped stretch, and if the first bad commit lies outside the stretch, nothing
+    /// inside it needs to be built.
     fn choose(&self, suspects: &[usize], cleared: &[bool]) -> Option<usize> {
         let mut ranked = self.ranked(suspects, cleared);
         // The newest suspect is the bad commit.
@@ -202,7 +210,8 @@ impl Search {
         Some(*index)
     }
 
-    /// Returns the rank and the index of each suspect, by rank: the number of suspects that are left if it is bad.
+    /// Returns `(rank, index)` for each suspect, sorted by rank: the number of suspects that remain
+    /// if it is bad.
     fn ranked(&self, suspects: &[usize], cleared: &[bool]) -> Vec<(usize, usize)> {
         let mut ranks = vec![0; self.commits.len()];
         let mut ranked = Vec::new();
@@ -224,7 +233,8 @@ mod tests {
 
     use super::*;
 
-    /// Searches to the end, from the good commit `0`. Returns the answer, and the number of commits that were judged.
+    /// Searches to the end, from the good commit `0`. Returns the answer, and the number of commits
+    /// that were judged.
     fn answer(listing: &str, judge: impl Fn(usize) -> Mark) -> (Step, usize) {
         let mut search = Search::new(listing, "0");
         let mut judged = 0;
@@ -271,7 +281,8 @@ mod tests {
 
     #[test]
     fn a_branch_that_lacks_an_old_mend_is_not_blamed() {
-        // The good commit has mended a failure of 9. The branch 1, 2, 3, 4 forked from 9, and 6 merges it.
+        // The good commit has fixed a failure of 9. The branch 1, 2, 3, 4 forked from 9, and 6
+        // merges it.
         let listing = "1 9\n2 1\n3 2\n4 3\n5 0\n6 5 4\n7 6\n8 7\n";
         let judge = |planted| {
             move |number| match number {
@@ -303,7 +314,8 @@ mod tests {
             for (number, (distance, _)) in (1_usize..).zip(&commits) {
                 parents.push(vec![number.saturating_sub(distance + 1)]);
             }
-            // The next commit merges each one that has no child, so that all are ancestors of the last.
+            // The next commit merges each one that has no child, so that all are ancestors of the
+            // last.
             for number in 1..last {
                 if !parents.iter().any(|own| own.contains(&number)) {
                     parents[number + 1].push(number);

@@ -1,4 +1,4 @@
-//! Runs the tests at the commit that is checked out, always by the request of the start.
+//! Runs the tests at the current commit, always using the request that was resolved at the start.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_run::request::{Order, Outputs, Policy, Selection};
 use flotilla_run::tree::engines::fixed_engines;
-use flotilla_run::tree::left_out;
+use flotilla_run::tree::omitted;
 use flotilla_run::{Intent, Request, RunContext, Stop, history};
 use flotilla_suites::{Filter, FlakyTests, Repeats, SelectOptions};
 
@@ -18,26 +18,28 @@ use super::error::BisectError;
 use super::pinned::TestFiles;
 use super::question::{Sample, Samples};
 
-/// What came of running tests at one commit.
+/// The result of running tests at one commit.
 pub enum TestRound {
-    /// Some tests have run.
+    /// Some tests ran.
     Ran(Samples),
     /// No test could run, for this reason.
     Untestable(String),
 }
 
-/// Runs tests without recording anything: results of old commits must not get into the history of today's.
+/// Runs tests without recording anything, so that results from old commits do not pollute the
+/// history.
 pub struct Tester<'a> {
     start: Request,
     context: &'a RunContext,
-    /// What differs between two outputs of one failure. It is known once the tests were planned.
+    /// Masks for the output that varies between occurrences of the same failure. Set once the tests
+    /// have been planned.
     masks: Option<Masks>,
     /// The recorded runs of the starting commit's build.
     store: Option<RecordStore>,
 }
 
 impl<'a> Tester<'a> {
-    /// Creates the tester of the user's request.
+    /// Creates a tester from the user's request.
     pub fn new(request: Request, context: &'a RunContext) -> Self {
         let mut selection = request.selection;
         selection.options.run_skipped = true;
@@ -76,12 +78,12 @@ impl<'a> Tester<'a> {
         }
     }
 
-    /// Returns the meaning of the signal that came, if one did.
+    /// Returns the stop reason if a signal has been received.
     pub fn signal(&self) -> Option<StopReason> {
         self.context.signal()
     }
 
-    /// Fails if a signal has come.
+    /// Fails if a signal has been received.
     pub fn check_signal(&self) -> Result<(), BisectError> {
         match self.signal() {
             Some(reason) => Err(BisectError::Interrupted(reason)),
@@ -89,9 +91,9 @@ impl<'a> Tester<'a> {
         }
     }
 
-    /// Returns the directory of the suites.
+    /// Returns the directory that contains the suites.
     pub fn test_root(&self) -> PathBuf {
-        left_out::test_root(&self.start.subject)
+        omitted::test_root(&self.start.subject)
     }
 
     /// Plans the tests that the user has selected, and returns their files.
@@ -123,10 +125,11 @@ impl<'a> Tester<'a> {
         })
     }
 
-    /// Runs each of these tests `runs` times, or only until one fails. Without names, it runs all that the user has selected.
+    /// Runs each of `tests` `runs` times, optionally stopping at the first failure. If `tests` is
+    /// empty, runs the user's whole selection.
     ///
     /// # Errors
-    /// A signal has come.
+    /// Fails if a signal has been received.
     pub fn run(
         &self,
         tests: &[String],
@@ -163,13 +166,14 @@ impl<'a> Tester<'a> {
         Ok(TestRound::Ran(samples))
     }
 
-    /// Returns the selection of the tests with these names, or else the user's.
+    /// Returns a selection of the named tests, or the user's selection if there are none.
     fn selection(&self, tests: &[String]) -> Selection {
         let selection = self.start.selection.clone();
         if tests.is_empty() {
             return selection;
         }
-        // The options that choose among tests have done their work, and could leave one out at another commit.
+        // Clear the filters: they have already been applied, and could exclude one of these tests
+        // at another commit.
         Selection {
             tests: tests.to_vec(),
             may_be_part: false,
@@ -189,18 +193,18 @@ impl<'a> Tester<'a> {
     }
 
     fn sample(&self, report: &TestReport, name: &str) -> Sample {
-        let why = report.why.as_deref().unwrap_or("no reason is known");
+        let why = report.why.as_deref().unwrap_or("unknown reason");
         if report.outcome == Outcome::Skip {
-            return Sample::Void(format!("{name} skipped itself"));
+            return Sample::Inconclusive(format!("{name} skipped itself"));
         }
         if report.output.is_none() {
-            return Sample::Void(format!("{name} cannot run: {why}"));
+            return Sample::Inconclusive(format!("{name} cannot run: {why}"));
         }
         if report.outcome == Outcome::Pass {
             return Sample::Passed;
         }
-        if report.output.as_ref().is_some_and(Output::shows_no_start) {
-            return Sample::Void(format!("the program of {name} did not start"));
+        if report.output.as_ref().is_some_and(Output::failed_to_start) {
+            return Sample::Inconclusive(format!("the program for {name} did not start"));
         }
         match self
             .masks
@@ -208,11 +212,11 @@ impl<'a> Tester<'a> {
             .and_then(|masks| identify(report, masks))
         {
             Some(failure) => Sample::Failed(Box::new(failure)),
-            None => Sample::Void(format!("{name} has no verdict: {why}")),
+            None => Sample::Inconclusive(format!("{name} has no result: {why}")),
         }
     }
 
-    /// Returns the commits at which recorded runs have passed these tests, the latest first.
+    /// Returns the commits at which these tests passed in recorded runs, most recent first.
     pub fn recorded_passes(&self, tests: &[String]) -> Vec<String> {
         let Some(store) = &self.store else {
             return Vec::new();
@@ -229,8 +233,9 @@ impl<'a> Tester<'a> {
     }
 }
 
-/// Returns the commit of a recorded run, if some of these tests have passed in it and none has failed unexpectedly. Known
-/// failures are among the tests if the user has named a whole suite.
+/// Returns a recorded run's commit if some of these tests passed in it and none failed
+/// unexpectedly. Known failures are tolerated, since `tests` can include them if the user selected
+/// a whole suite.
 fn commit_if_passed(store: &RecordStore, run: u64, tests: &[String]) -> Option<String> {
     let reader = store.open(&RunRef::Number(run)).ok()?;
     let commit = reader.info().commit.clone()?;

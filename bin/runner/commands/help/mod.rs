@@ -1,6 +1,7 @@
-//! Help by task: `runner -h`, `runner --help`, and the guides of `runner help`.
+//! Task-oriented help: `runner -h`, `runner --help`, and the guides of `runner help`.
 //!
-//! The texts are written by hand, since their job is to leave most options out. `--help-all` is generated, and has all.
+//! These pages are hand-written, since their purpose is to omit most options. `--help-all` is
+//! generated and lists them all.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -14,13 +15,13 @@ use super::error::CommandError;
 use super::output::print;
 use crate::runner::args::{SUBCOMMANDS, value_among};
 
-/// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns.
+/// The text of `runner -h`. Together with the prompt, it fits an 80x24 screen.
 const BRIEF: &str = include_str!("brief.txt");
-/// The text of `runner --help`. The guide for the tree takes the place of `{guide}`.
+/// The text of `runner --help`. `{guide}` is replaced by the guide for the current checkout.
 const MAIN: &str = include_str!("main.txt");
-/// The guide for a project, and for a directory that is no tree yet.
+/// The guide for an ordinary project, and for a directory that is not set up yet.
 const START: &str = include_str!("start.txt");
-/// The guides, by their topics.
+/// The guides, by topic.
 const GUIDES: [(&str, &str); 8] = [
     ("v8", include_str!("v8.txt")),
     ("node", include_str!("node.txt")),
@@ -32,7 +33,7 @@ const GUIDES: [(&str, &str); 8] = [
     ("machines", include_str!("machines.txt")),
 ];
 
-/// Returns the further sections of the manual page.
+/// Returns the additional sections of the man page.
 pub fn manual_sections() -> [(&'static str, &'static str); 2] {
     [("EXAMPLES", START), ("FILES", include_str!("files.txt"))]
 }
@@ -49,22 +50,23 @@ fn guide(topic: &str) -> Option<&'static str> {
         .map(|(_, text)| *text)
 }
 
-/// Returns the help for the tree that a command line is about.
-fn for_tree(words: &[OsString]) -> String {
-    let root = value_among(words, "--root")
+/// Returns the help for the checkout that the command line refers to.
+fn for_tree(args: &[OsString]) -> String {
+    let root = value_among(args, "--root")
         .map(PathBuf::from)
         .or_else(|| find_root(&std::env::current_dir().ok()?));
     let topic = root.and_then(|root| flotilla_suites::guide(&root));
     MAIN.replace("{guide}\n", topic.and_then(guide).unwrap_or(START))
 }
 
-/// Prints the help that the options of a run ask for. `generated` is clap's, which is for `--help-all`.
-pub fn of_run(words: &[OsString], generated: &clap::Error) -> ExitCode {
-    // clap does not tell which of the three options has asked for help.
-    let printed = if has_option(words, "--help-") {
+/// Prints the help requested by a run's options. `generated` is clap's help, used for `--help-all`.
+pub fn of_run(args: &[OsString], generated: &clap::Error) -> ExitCode {
+    // clap does not report whether `-h`, `--help` or `--help-all` was passed, so check the
+    // arguments.
+    let printed = if has_option(args, "--help-") {
         generated.print()
-    } else if has_option(words, "--help") {
-        print(&for_tree(words))
+    } else if has_option(args, "--help") {
+        print(&for_tree(args))
     } else {
         print(BRIEF)
     };
@@ -74,25 +76,25 @@ pub fn of_run(words: &[OsString], generated: &clap::Error) -> ExitCode {
     ExitCode::Success
 }
 
-fn has_option(words: &[OsString], start: &str) -> bool {
-    words
-        .iter()
+fn has_option(args: &[OsString], start: &str) -> bool {
+    args.iter()
         .any(|word| word.as_encoded_bytes().starts_with(start.as_bytes()))
 }
 
-/// Runs `runner help` with the words after that. `whole` is the command line with all subcommands.
-pub fn main(words: &[OsString], whole: Command) -> Result<ExitCode, CommandError> {
-    print_topic(words, whole)?;
+/// Runs `runner help` with the remaining arguments. `whole` is the command definition, including
+/// all subcommands.
+pub fn main(args: &[OsString], whole: Command) -> Result<ExitCode, CommandError> {
+    print_topic(args, whole)?;
     Ok(ExitCode::Success)
 }
 
-fn print_topic(words: &[OsString], mut command: Command) -> Result<(), CommandError> {
-    let name = words
+fn print_topic(args: &[OsString], mut command: Command) -> Result<(), CommandError> {
+    let name = args
         .first()
         .map(|word| word.to_string_lossy())
         .unwrap_or_default();
     if matches!(&*name, "" | "run" | "help") || name.starts_with('-') {
-        return Ok(print(&for_tree(words))?);
+        return Ok(print(&for_tree(args))?);
     }
     if let Some(text) = guide(&name) {
         return Ok(print(text)?);

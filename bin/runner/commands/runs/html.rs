@@ -1,4 +1,4 @@
-//! `runner runs report` and `runner runs trace`. The log may be anybody's, and is only shown.
+//! `runner runs report` and `runner runs trace`. The log is untrusted, and is only ever displayed.
 
 use std::path::PathBuf;
 
@@ -23,8 +23,8 @@ pub struct ReportArgs {
     #[arg(long)]
     open: bool,
 
-    /// Show the differences from this run [default: the latest earlier one with the same command line, else with
-    /// the same configuration].
+    /// Show the differences from this run [default: the latest earlier one with the same command
+    /// line, else with the same configuration].
     #[arg(long, value_name = "RUN")]
     against: Option<RunRef>,
 }
@@ -46,7 +46,7 @@ pub fn report(place: &Records, args: &ReportArgs) -> Result<ExitCode, CommandErr
         .as_ref()
         .map(|run| place.open(run))
         .transpose()?;
-    // A log from a file has no runs before it, and needs no tree.
+    // A log opened from a file has no previous runs, and needs no checkout.
     let store = reader.number().map(|_| place.store()).transpose()?;
     let path = output(args.html.as_deref(), &reader, "html")?;
     let html = page_of(reader, against, store.as_ref())?;

@@ -1,4 +1,4 @@
-//! `runner runs`: the recorded runs of a tree.
+//! `runner runs`: commands for a checkout's recorded runs.
 
 mod html;
 mod records;
@@ -29,7 +29,8 @@ use super::output::print;
 use crate::runner::args::from_matches;
 use crate::runner::args::tree::SandboxArgs;
 
-/// The exit code if a comparison or a merged run lacks tests: that of a run which was cut short.
+/// The exit code when a comparison or a merged run is missing tests: the same as for an interrupted
+/// run.
 const INCOMPLETE: ExitCode = ExitCode::Interrupted;
 
 const AFTER_HELP: &str = "\
@@ -39,7 +40,7 @@ RUN can be
   FILE            an exported run, or an event log
 
 Exit codes:
-  0  success; replay exits as the run did
+  0  success; replay exits with the run's code
   1  diff: there are newly failing tests
   2  no such run, a log that cannot be read, or an invalid option
   3  diff, merge: a run is incomplete; diff: the runs selected different tests
@@ -47,7 +48,7 @@ Exit codes:
 
 #[derive(Debug, Parser)]
 #[command(name = "runner runs", bin_name = "runner runs", max_term_width = 80, after_help = AFTER_HELP)]
-#[command(about = "Lists, replays, compares and exchanges recorded runs")]
+#[command(about = "List, replay, compare and exchange recorded runs")]
 struct RunsCli {
     #[command(subcommand)]
     command: Option<RunsCommand>,
@@ -59,7 +60,7 @@ struct RunsCli {
 
 #[derive(Debug, Subcommand)]
 enum RunsCommand {
-    /// List the recorded runs: when, what, where, and their verdicts
+    /// List the recorded runs: when, what, where, and their results
     List {
         /// Print a JSON array instead of text.
         #[arg(long)]
@@ -90,7 +91,8 @@ enum RunsCommand {
     },
     /// Merge shards, or the runs of a matrix of configurations, into one recorded run
     Merge {
-        /// Runs of the same commit. Those with the same --label are the shards of one configuration.
+        /// Runs of the same commit. Those with the same --label are the shards of one
+        /// configuration.
         #[arg(value_name = "RUN", required = true)]
         runs: Vec<RunRef>,
     },
@@ -144,7 +146,7 @@ fn compare(place: &Records, args: &DiffArgs) -> Result<ExitCode, CommandError> {
     ))
 }
 
-/// Compares the last two recorded runs of the tree that the current directory is in.
+/// Compares the last two recorded runs of the current checkout.
 pub fn compare_last(json: bool, environment: &Environment) -> Result<ExitCode, CommandError> {
     let args = DiffArgs {
         old: RunRef::Last(1),
@@ -187,7 +189,7 @@ fn export(place: &Records, run: &RunRef, file: Option<&Path>) -> Result<ExitCode
     reader.play(&mut |_| ())?;
     reader.check_ended()?;
     let store = place.store()?;
-    let zip = record::export(store.file(number)?, reader.least_size())
+    let zip = record::export(store.file(number)?, reader.min_file_size())
         .map_err(|error| RecordError::Read(store.path(number), error))?;
     write_file(place, &path, |file| file.write_private(&zip))
 }
@@ -230,7 +232,7 @@ fn merge(place: &Records, runs: &[RunRef]) -> Result<ExitCode, CommandError> {
     Ok(INCOMPLETE)
 }
 
-/// Prints the recorded runs, the latest one last. One that cannot be read is only a warning.
+/// Prints the recorded runs, oldest first. An unreadable run only causes a warning.
 pub fn list(place: &Records, json: bool) -> Result<ExitCode, CommandError> {
     let store = place.store()?;
     let read = |number| {
@@ -239,7 +241,7 @@ pub fn list(place: &Records, json: bool) -> Result<ExitCode, CommandError> {
     let runs: Vec<ListedRun> = store.numbers()?.into_iter().flat_map(read).collect();
     if place.lacks_tree() {
         notice!(
-            "runner: not in a test tree, so only imported runs are listed; name a tree with --root"
+            "runner: not in a checkout, so only imported runs are listed\nhelp: specify a checkout with --root"
         );
     }
     if json {
@@ -289,13 +291,13 @@ impl ListedRun {
         }
     }
 
-    /// Formats two lines: when it ran and with which verdicts; where, and what.
+    /// Formats two lines: the start time and results, then the machines and the command.
     fn text(&self) -> String {
         let Self {
             number, info, end, ..
         } = self;
         let started = format::time(self.started);
-        // The end of a run that has none is made up, and its reason says nothing.
+        // An unfinished run's end is synthesized, so its stop reason is meaningless.
         let mut summary = end.summary;
         if self.state != RunState::Finished {
             summary.stopped = None;

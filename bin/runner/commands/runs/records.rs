@@ -1,4 +1,4 @@
-//! Finds the recorded runs of a tree, and writes files about them.
+//! Locates a checkout's recorded runs, and writes files derived from them.
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
@@ -16,9 +16,9 @@ use flotilla_run::request::{Builds, Environment};
 use crate::runner::args::Args;
 use crate::runner::args::tree::TreeArgs;
 use crate::runner::commands::error::CommandError;
-use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
+use crate::runner::resolve::{Mode, Refusal, ResolveError, print_note, resolve};
 
-// The options of a run that decide where its record is.
+// The run options that determine where records are stored.
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = heading::TREE, mut_arg("shell", |arg| arg.hide(true)))]
 pub struct RecordPlace {
@@ -31,17 +31,17 @@ pub struct RecordPlace {
     builds: Builds,
 }
 
-/// The recorded runs of a tree. The tree is looked for only when a recorded run is needed.
+/// A checkout's recorded runs. The checkout is located lazily, when a recorded run is needed.
 pub struct Records<'a> {
-    /// The options of a run whose record would be among these.
+    /// The options of a run whose record would be stored here.
     args: Args,
     pub environment: &'a Environment,
-    /// The store, and whether it is that of a tree.
+    /// The store, and whether it belongs to a checkout.
     found: OnceCell<(RecordStore, bool)>,
 }
 
 impl<'a> Records<'a> {
-    /// Prepares to find the records in this place.
+    /// Creates a handle for the records at `place`.
     pub fn new(place: RecordPlace, environment: &'a Environment) -> Self {
         let mut args = Args {
             tree: place.tree,
@@ -56,7 +56,8 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Returns the store of the tree; outside of any tree, one in the user's cache directory.
+    /// Returns the checkout's store or, outside any checkout, a store in the user's cache
+    /// directory.
     ///
     /// # Errors
     /// The tree, its configuration or its build cannot be read.
@@ -64,26 +65,27 @@ impl<'a> Records<'a> {
         if let Some((store, _)) = self.found.get() {
             return Ok(store.clone());
         }
-        let (history, has_tree) = match resolve(&self.args, &Mode::Inquiry, self.environment, &tell)
-        {
-            Ok(request) => (TreeSetup::new(&request)?.history_file(&request)?, true),
-            Err(Refusal {
-                error: ResolveError::NoRoot { .. },
-                ..
-            }) => (
-                self.environment
-                    .cache_directory
-                    .as_ref()
-                    .map(|dir| dir.join("imported")),
-                false,
-            ),
-            Err(refusal) => return Err(refusal.into()),
-        };
+        let (history, has_tree) =
+            match resolve(&self.args, &Mode::Inquiry, self.environment, &print_note) {
+                Ok(request) => (TreeSetup::new(&request)?.history_file(&request)?, true),
+                Err(Refusal {
+                    error: ResolveError::NoRoot { .. },
+                    ..
+                }) => (
+                    self.environment
+                        .cache_directory
+                        .as_ref()
+                        .map(|dir| dir.join("imported")),
+                    false,
+                ),
+                Err(refusal) => return Err(refusal.into()),
+            };
         let store = RecordStore::beside(&history.ok_or(PlanError::NoRecords)?);
         Ok(self.found.get_or_init(|| (store, has_tree)).0.clone())
     }
 
-    /// Returns the root of the tree, or else the current directory. Its links do not redirect the files that the user names.
+    /// Returns the checkout's root, or else the current directory. Symlinks inside it cannot
+    /// redirect the files that the user specifies.
     pub fn root(&self) -> ReadRoot {
         match resolve(&self.args, &Mode::Inquiry, self.environment, &|_| ()) {
             Ok(request) => request.root(),
@@ -91,13 +93,13 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// Whether the store was looked for, and there is no tree, so that only imported runs are found.
+    /// Whether looking up the store found no checkout, so that only imported runs are available.
     pub fn lacks_tree(&self) -> bool {
         matches!(self.found.get(), Some((_, false)))
     }
 
-    /// Opens the run of the arguments `[RUN] [FILE]`, and returns it with the file to write. A single argument that is
-    /// no recorded run is the file.
+    /// Opens the run given by the arguments `[RUN] [FILE]`, and returns it with the output path. A
+    /// single argument that is not a recorded run is treated as the file.
     ///
     /// # Errors
     /// As for [`Self::open`].
@@ -115,7 +117,7 @@ impl<'a> Records<'a> {
         Ok((reader, path))
     }
 
-    /// Opens a run. A file needs no tree.
+    /// Opens a run. Opening a file does not require a checkout.
     ///
     /// # Errors
     /// There is no such run, or it cannot be read.
@@ -139,10 +141,12 @@ impl<'a> Records<'a> {
     }
 }
 
-/// Returns the file that the user has `named`, or else one in the current directory, such as `run-12.html`.
+/// Returns the path that the user `named`, or else a default in the current directory, such as
+/// `run-12.html`.
 ///
 /// # Errors
-/// The latter is a link. Whether or not this directory is a tree, the user has not named its target.
+/// Fails if the default path is a symlink, even outside a checkout, since the user did not ask for
+/// its target.
 pub fn output(
     named: Option<&Path>,
     run: &RunReader,
@@ -161,7 +165,7 @@ pub fn output(
     Ok(path)
 }
 
-/// Writes a file as the reports of a run are written: whole or not at all. Returns the exit code.
+/// Writes a file atomically, like the reports of a run. Returns the exit code.
 pub fn write_file(
     records: &Records,
     path: &Path,

@@ -1,6 +1,7 @@
-//! `runner runs replay`: gives the events of a log to the reporters of a run.
+//! `runner runs replay`: feeds the events of a log to the reporters.
 //!
-//! Only this command line chooses reporters and files. The log may be anybody's, and is only shown.
+//! Only this command line selects reporters and output files. The log is untrusted, and is only
+//! ever displayed.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -18,14 +19,14 @@ use flotilla_report::{Context, Matrix, ProgressStyle, ReportFiles, Scorer, ShowO
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{Reporters, check_output_name, shown};
 use flotilla_run::request::{ConsoleOutput, Environment, Outputs, ReportOptions};
-use flotilla_run::tree::left_out;
+use flotilla_run::tree::omitted;
 use flotilla_suites::Repeats;
 
 use super::records::Records;
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::github_step;
 
-/// The time between two looks at the log of a run that goes on.
+/// How often to poll the log of a run that is still in progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
@@ -40,7 +41,8 @@ pub struct ReplayArgs {
     /// How to show progress [default: plain; with --follow, bar on a terminal].
     #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
     progress: Option<ProgressStyle>,
-    /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
+    /// Which tests' output to show. Output of passing tests is recorded only if the run showed it
+    /// [default: failed].
     #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
     show_output: Option<ShowOutput>,
     /// Show known failures too, and rank their causes.
@@ -84,7 +86,7 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
             reader => break reader?,
         }
     };
-    // `last` may be older than the user thinks.
+    // Show which run this is, since `last` may be older than the user thinks.
     if reader.number().is_some() {
         notice!("runner: replaying {}", run_title(&reader));
     }
@@ -98,7 +100,8 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
         reported,
         ..Context::from_record(&reader)
     };
-    // A merged run of several configurations has no command that could use the lists.
+    // Only write per-cause test lists if a command could rerun them. A merged run of several
+    // configurations has no such command.
     if !context.test_command.is_empty() {
         context.cause_lists = place.environment.cause_lists();
     }
@@ -131,9 +134,10 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
             reader.name()
         );
     }
-    left_out::not_understood(reader.not_understood());
+    omitted::not_understood(reader.not_understood());
 
-    // A newer runner may have concluded by rules that this one lacks, so its exit code is the least.
+    // A newer runner may have applied rules that this one lacks, so the recorded exit code is a
+    // lower bound.
     let mut code = reader.brief().conclusion.exit_code;
     if let Some(EventKind::RunFinished(end)) = last.map(|event| event.kind) {
         let known = end.omissions.len();
@@ -151,7 +155,7 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
     Ok(code)
 }
 
-/// Creates the reporters, in the order of those of a run.
+/// Creates the reporters, in the same order as for a live run.
 fn reporters<'a>(
     outputs: &'a Outputs,
     context: &'a Context,
@@ -187,7 +191,8 @@ fn reporters<'a>(
     Ok(reporters)
 }
 
-/// Reads the log in advance: a command is printed at a test's start, and the log has it at its end.
+/// Pre-reads the log, because a command is printed when its test starts but is only logged when the
+/// test finishes.
 fn read_cases(place: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
     for event in place.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
         if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
@@ -238,7 +243,7 @@ impl ReplayArgs {
         }
     }
 
-    /// Returns the outputs of a run that would give these reports.
+    /// Returns the outputs of a run that would produce these reports.
     fn outputs(&self, context: &Context, environment: &Environment) -> Outputs {
         Outputs {
             console: Some(self.console()),

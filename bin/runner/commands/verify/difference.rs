@@ -1,5 +1,6 @@
-//! How a test differs between `runner` and the tree's own runner, and which differences docs/reference/v8.md and docs/reference/node.md list as
-//! intended. Each rule for those is as narrow as its line there, so that it hides no fault.
+//! Finds the differences between a test as `runner` and as the upstream runner would run it, and
+//! recognizes those that docs/reference/v8.md and docs/reference/node.md list as intended. Each
+//! such rule is as narrow as its documentation, so that it cannot hide a bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -9,26 +10,28 @@ use flotilla_messages::{Judge, Streams, TestCase};
 use flotilla_report::format::command_line;
 use flotilla_run::request::{Request, SANITIZER_OPTIONS};
 use flotilla_run::tree::environment;
-use flotilla_suites::{Options, OwnTest, Shell, adapted_sanitizer_options};
+use flotilla_suites::{Options, Shell, UpstreamTest, adapted_sanitizer_options};
 use serde_json::{Value, json};
 
-/// The value of a variable that is only known when a test starts. The scripts that ask the runners use the same word.
+/// The placeholder for a variable that is only set when a test starts. The scripts that query the
+/// upstream runners use the same value.
 const SUPPLIED: &str = "supplied";
-/// The fact that holds the expected outcomes.
+/// The key of the expected outcomes in [`UpstreamTest::facts`].
 const OUTCOMES: &str = "expected outcomes";
-/// The fact that holds the file which the output is compared with. Every test whose judge is known has this fact.
+/// The key of the expected-output file in [`UpstreamTest::facts`]. Every test whose judge is known
+/// has this key.
 pub const EXPECTED_FILE: &str = "expected file";
-/// The fact that holds the time limit in seconds.
-const TIME_LIMIT: &str = "time limit";
+/// The key of the timeout, in seconds, in [`UpstreamTest::facts`].
+const TIMEOUT: &str = "timeout";
 
 /// One way in which a test differs.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TestDifference {
     /// Only `runner` would run the test.
     OnlyOurs,
-    /// Only the tree's runner would. The text says why `runner` would not.
+    /// Only the upstream runner would run the test. The string explains why `runner` would not.
     OnlyTheirs(String),
-    /// The tree's runner would run it more than once.
+    /// The upstream runner would run the test more than once.
     Repeated,
     /// The commands differ.
     Arguments {
@@ -41,7 +44,7 @@ pub enum TestDifference {
         ours: Option<String>,
         theirs: Option<String>,
     },
-    /// One of [`OwnTest::facts`] differs.
+    /// One of [`UpstreamTest::facts`] differs.
     Fact {
         name: String,
         ours: Value,
@@ -50,22 +53,22 @@ pub enum TestDifference {
 }
 
 impl TestDifference {
-    /// Returns words that are the same for all tests which differ for the same reason.
+    /// Returns a description that is the same for all tests that differ for the same reason.
     pub fn cause(&self) -> String {
         match self {
             Self::OnlyOurs => "run only by runner".into(),
             Self::OnlyTheirs(_) => "not run by runner".into(),
             Self::Repeated => "run only once by runner".into(),
             Self::Arguments { ours, theirs } => cause_of_arguments(ours, theirs),
-            Self::Variable { name, .. } => format!("another value of {name}"),
+            Self::Variable { name, .. } => format!("different value of {name}"),
             Self::Fact { name, ours, theirs } if name == OUTCOMES => {
                 format!("{} is expected instead of {}", shown(ours), shown(theirs))
             }
-            Self::Fact { name, .. } => format!("another {name}"),
+            Self::Fact { name, .. } => format!("different {name}"),
         }
     }
 
-    /// Returns what `runner` and what the tree's runner would do, in this order.
+    /// Returns what `runner` and the upstream runner would do, in that order.
     pub fn sides(&self) -> [String; 2] {
         match self {
             Self::OnlyOurs => ["runs it".into(), "does not run it".into()],
@@ -75,8 +78,8 @@ impl TestDifference {
             Self::Variable { ours, theirs, .. } => {
                 [ours, theirs].map(|value| value.clone().unwrap_or_else(|| "not set".into()))
             }
-            Self::Fact { name, ours, theirs } if name == TIME_LIMIT => {
-                [ours, theirs].map(|it| format!("{it} s"))
+            Self::Fact { name, ours, theirs } if name == TIMEOUT => {
+                [ours, theirs].map(|seconds| format!("{seconds} s"))
             }
             Self::Fact { ours, theirs, .. } => [shown(ours), shown(theirs)],
         }
@@ -89,7 +92,8 @@ fn cause_of_arguments(ours: &[String], theirs: &[String]) -> String {
         ("adds", without(ours, theirs)),
         ("lacks", without(theirs, ours)),
     ] {
-        // Files differ from test to test, so their names would make a cause of each test.
+        // File names differ from test to test, so including them would give every test a separate
+        // cause.
         let words: BTreeSet<&str> = words
             .into_iter()
             .map(|word| if word.starts_with('-') { word } else { "FILE" })
@@ -99,12 +103,12 @@ fn cause_of_arguments(ours: &[String], theirs: &[String]) -> String {
         }
     }
     if causes.is_empty() {
-        return "another order of arguments".into();
+        return "different argument order".into();
     }
     format!("runner's command {}", causes.join(" and "))
 }
 
-/// Returns the words that remain if each of `others` takes an equal one away.
+/// Returns the multiset difference of `words` and `others`.
 fn without<'a>(words: &'a [String], others: &[String]) -> Vec<&'a str> {
     let mut rest: Vec<&str> = words.iter().map(String::as_str).collect();
     for other in others {
@@ -125,18 +129,19 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// What the tests of both runners would start in.
+/// The environment in which both runners would start their tests.
 pub struct Conditions<'a> {
     /// The tree's root.
     pub root: &'a Path,
-    /// The variables that the tree's runner has inherited.
+    /// The variables that the upstream runner inherits.
     pub inherited: BTreeMap<String, String>,
-    /// The value of LANG for the tests of `runner`.
+    /// The value of LANG for `runner`'s tests.
     lang: Option<String>,
 }
 
 impl<'a> Conditions<'a> {
-    /// Takes the root and the environment from a request. `keeps_lang`: tests get the caller's LANG.
+    /// Takes the root and the environment from a request. With `keeps_lang`, tests inherit the
+    /// caller's LANG.
     pub fn new(request: &'a Request, keeps_lang: bool) -> Self {
         let variables = |keeps_lang| -> BTreeMap<String, String> {
             let rules = flotilla_suites::EnvironmentRules {
@@ -163,21 +168,25 @@ impl<'a> Conditions<'a> {
             .collect()
     }
 
-    /// Returns all ways in which a case differs from the test of the tree's runner.
-    pub fn differences(&self, case: &TestCase, own: &OwnTest) -> Vec<TestDifference> {
+    /// Returns all the ways in which a case differs from the upstream runner's test.
+    pub fn differences(&self, case: &TestCase, upstream: &UpstreamTest) -> Vec<TestDifference> {
         let mut found = Vec::new();
         let argv = self.argv(case);
-        if argv != own.argv {
+        if argv != upstream.argv {
             found.push(TestDifference::Arguments {
                 ours: argv,
-                theirs: own.argv.clone(),
+                theirs: upstream.argv.clone(),
             });
         }
         let env = self.env(case);
-        for name in env.keys().chain(own.env.keys()).collect::<BTreeSet<_>>() {
+        for name in env
+            .keys()
+            .chain(upstream.env.keys())
+            .collect::<BTreeSet<_>>()
+        {
             let inherited = || self.inherited.get(name).cloned();
             let [ours, theirs] =
-                [&env, &own.env].map(|env| env.get(name).cloned().unwrap_or_else(inherited));
+                [&env, &upstream.env].map(|env| env.get(name).cloned().unwrap_or_else(inherited));
             if ours != theirs {
                 found.push(TestDifference::Variable {
                     name: name.clone(),
@@ -186,9 +195,10 @@ impl<'a> Conditions<'a> {
                 });
             }
         }
-        // Each runner only states the facts that the kind of test has.
+        // Each runner only reports the facts that apply to this kind of test, so compare only those
+        // that both report.
         for (name, ours) in self.facts(case) {
-            if let Some(theirs) = own.facts.get(name).filter(|theirs| **theirs != ours) {
+            if let Some(theirs) = upstream.facts.get(name).filter(|theirs| **theirs != ours) {
                 found.push(TestDifference::Fact {
                     name: name.into(),
                     ours,
@@ -199,7 +209,7 @@ impl<'a> Conditions<'a> {
         found
     }
 
-    /// Returns what [`OwnTest::env`] is for the tree's runner.
+    /// Returns the equivalent of [`UpstreamTest::env`] for one of our cases.
     fn env(&self, case: &TestCase) -> BTreeMap<String, Option<String>> {
         let mut env = BTreeMap::from([("LANG".to_owned(), self.lang.clone())]);
         env.extend(case.unset_env.iter().map(|name| (name.clone(), None)));
@@ -213,12 +223,12 @@ impl<'a> Conditions<'a> {
         env
     }
 
-    /// Returns what [`OwnTest::facts`] are for the tree's runner.
+    /// Returns the equivalent of [`UpstreamTest::facts`] for one of our cases.
     fn facts(&self, case: &TestCase) -> Vec<(&'static str, Value)> {
         let mut outcomes = case.expectation.words();
         outcomes.sort_unstable();
         let mut facts = vec![
-            (TIME_LIMIT, json!(case.timeout.as_secs_f64())),
+            (TIMEOUT, json!(case.timeout.as_secs_f64())),
             (OUTCOMES, json!(outcomes)),
             ("mark SLOW", json!(case.slow)),
             ("mark HEAVY", json!(case.heavy)),
@@ -227,7 +237,8 @@ impl<'a> Conditions<'a> {
         ];
         let mut is_inverted = false;
         match &case.judge {
-            // V8's runner replaces the judges of a predictable build only when their tests start.
+            // V8's runner replaces the judges of a predictable build only when their tests start,
+            // so the listed judges cannot be compared.
             Judge::Allocations { .. } => return facts,
             Judge::Template { fails, .. } => {
                 facts.push(("expected exit with an error", json!(fails)));
@@ -258,7 +269,7 @@ impl<'a> Conditions<'a> {
                 ("terminal", json!(process.streams == Streams::Terminal)),
                 ("input", json!(case.input().is_some())),
                 ("address space", json!(process.address_space)),
-                ("ban on core files", json!(process.no_core)),
+                ("core dumps disabled", json!(process.no_core)),
             ]);
         }
         facts
@@ -269,9 +280,9 @@ fn text(word: OsString) -> String {
     word.to_string_lossy().into_owned()
 }
 
-/// Returns why the test with this full name is meant to differ in this way, if it is. `rule` is the rule from which
-/// `runner` has the test's expectation, or nothing.
-pub fn intention(
+/// Returns the reason if this difference is intended for the test with this full name. `rule` is
+/// the rule that gave `runner` the test's expectation, or empty.
+pub fn intended_reason(
     difference: &TestDifference,
     name: &str,
     rule: &str,
@@ -287,7 +298,9 @@ pub fn intention(
             Some("http2 is a subsystem")
         }
         TestDifference::OnlyTheirs(reason) if is_root_rule(reason) => Some(ROOT_STATUS),
-        TestDifference::Arguments { ours, theirs } => intention_in_command(ours, theirs, options),
+        TestDifference::Arguments { ours, theirs } => {
+            intended_reason_for_command(ours, theirs, options)
+        }
         TestDifference::Variable {
             name: variable,
             ours,
@@ -320,7 +333,7 @@ pub fn intention(
     }
 }
 
-fn intention_in_command(
+fn intended_reason_for_command(
     ours: &[String],
     theirs: &[String],
     options: &Options,
@@ -330,7 +343,7 @@ fn intention_in_command(
     {
         let same = (ours == rest)
             .then_some("runner repeats the tests of a predictable build without a wrapper");
-        return same.or_else(|| intention_in_command(ours, rest, options));
+        return same.or_else(|| intended_reason_for_command(ours, rest, options));
     }
     let mut different = ours
         .iter()

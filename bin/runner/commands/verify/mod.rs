@@ -1,4 +1,4 @@
-//! `runner verify`: compares the tests that a run would have with those of the tree's own runner.
+//! `runner verify`: compares the tests that a run would execute with those of the upstream runner.
 
 mod difference;
 
@@ -10,18 +10,19 @@ use flotilla_messages::{Cases, ExitCode};
 use flotilla_options::heading;
 use flotilla_report::Console;
 use flotilla_run::{Intent, Request, plan};
-use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Tree};
+use flotilla_suites::{Listed, Options, Tree, UpstreamListing, UpstreamRunnerError, UpstreamTest};
 
-use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
+use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intended_reason};
 use super::error::CommandError;
 use crate::runner::args::Args;
 use crate::runner::args::help::shown_under;
 use crate::runner::resolve::ResolveError;
 
-/// The number of causes that are shown.
+/// The maximum number of causes to show.
 const MAX_CAUSES: usize = 20;
 
-/// Returns the command line of `runner verify`: that of a run. Its help shows only the options that choose builds and tests.
+/// Returns the command line of `runner verify`, which accepts the run options. Its help shows only
+/// those that select builds and tests.
 pub fn command() -> Command {
     const SHOWN: [&str; 2] = [heading::SELECTION, heading::TREE];
     const HIDDEN: &[&str] = option_ids!(Args: exclude, filter);
@@ -29,22 +30,23 @@ pub fn command() -> Command {
         .name("runner verify")
         .bin_name("runner verify")
         .override_usage("runner verify [OPTIONS] [TESTS]...")
-        .about("Compares the tests that would run with those of the tree's own runner")
+        .about("Compares the tests that would run with those of the upstream runner")
         .after_help(
-            "For V8 from 9.8 on (tools/run-tests.py) and Node.js (tools/test.py), with the python3 in PATH. No test runs. \
-             Compared are names, variants, arguments, environment, time limits and expected outcomes; the code that judges \
-             output is not. Other options of a run can be given too, such as --gc-stress or --node-args. \
-             The tree's runner has an hour, or the time of list-timeout in runner.toml.\n\n\
+            "Supports V8 9.8 and later (tools/run-tests.py) and Node.js (tools/test.py), using python3 from PATH. No tests are run. \
+             Compares names, variants, arguments, environment, timeouts and expected outcomes, but not the code that judges \
+             output. Other run options are also accepted, such as --gc-stress or --node-args. \
+             The upstream runner times out after an hour, or after list-timeout in runner.toml.\n\n\
              Exit codes:\n  0  the runners agree, apart from intended differences\n  1  they do not\n  \
-             2  an invalid option, or no tree\n  5  the tree cannot be read, or its runner could not be asked",
+             2  an invalid option, or no checkout\n  5  the checkout cannot be read, or the upstream runner cannot be queried",
         )
         .mut_args(|arg| if HIDDEN.contains(&arg.get_id().as_str()) { arg.hide(true) } else { shown_under(arg, &SHOWN) })
 }
 
-/// Compares the tests of each build, and prints the result. Returns the exit code: 0 if the runners agree, else 1.
+/// Compares the tests of each build, and prints the result. Returns the exit code: 0 if the runners
+/// agree, else 1.
 ///
 /// # Errors
-/// The tests cannot be selected, or the tree's runner cannot be asked.
+/// Fails if the tests cannot be selected or the upstream runner cannot be queried.
 pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
     let plan = plan(request, Intent::List)?;
     if plan.names.any() {
@@ -54,7 +56,7 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
     let mut console = Console::monochrome();
     let mut agree = true;
     for tree in products.trees() {
-        let listing = tree.own_listing()?;
+        let listing = tree.upstream_listing()?;
         let conditions = Conditions::new(request, tree.keeps_lang());
         let mut comparison = Comparison {
             tree,
@@ -83,7 +85,7 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
 /// A test that `runner` lists.
 struct OurTest {
     listed: Listed,
-    /// Whether a test of the tree's runner was compared with it.
+    /// Whether this test has been paired with one of the upstream runner's.
     is_paired: bool,
 }
 
@@ -96,8 +98,9 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn compare(&mut self, listing: &OwnListing<'_>) -> Result<(), OwnRunnerError> {
-        // Name and variant do not tell all tests apart: test262 has strict and sloppy ones, Node `.js` and `.mjs`.
+    fn compare(&mut self, listing: &UpstreamListing<'_>) -> Result<(), UpstreamRunnerError> {
+        // Name and variant are not unique: test262 has strict and sloppy versions, and Node has
+        // `.js` and `.mjs` siblings.
         let mut ours: BTreeMap<(String, String), Vec<OurTest>> = BTreeMap::new();
         for listed in self.tree.listing() {
             let Some(name) = self.tree.name_of(listed.id) else {
@@ -112,23 +115,23 @@ impl Comparison<'_> {
                     });
             }
         }
-        for own in listing.tests() {
-            let own = own?;
-            self.findings.unjudged += u64::from(!own.facts.contains_key(EXPECTED_FILE));
-            let mut key = (own.name.clone(), own.variant.clone());
-            // A test that is skipped before it gets variants is listed without one.
+        for upstream in listing.tests() {
+            let upstream = upstream?;
+            self.findings.unjudged += u64::from(!upstream.facts.contains_key(EXPECTED_FILE));
+            let mut key = (upstream.name.clone(), upstream.variant.clone());
+            // A test that is skipped before variants are expanded is listed without a variant.
             if !ours.contains_key(&key) {
                 key.1.clear();
             }
-            let namesakes = ours
+            let same_name = ours
                 .get_mut(&key)
                 .map(Vec::as_mut_slice)
                 .unwrap_or_default();
-            let (differences, rule) = self.pair(&own, namesakes);
-            self.add(&own.name, &own.variant, differences, &rule);
+            let (differences, rule) = self.pair(&upstream, same_name);
+            self.add(&upstream.name, &upstream.variant, differences, &rule);
         }
-        for ((name, variant), namesakes) in &ours {
-            for _ in namesakes
+        for ((name, variant), same_name) in &ours {
+            for _ in same_name
                 .iter()
                 .filter(|test| !test.is_paired && test.listed.skipped.is_none())
             {
@@ -138,26 +141,30 @@ impl Comparison<'_> {
         Ok(())
     }
 
-    /// Pairs a test of the tree's runner with the most similar one of the same name and variant. Returns how they differ,
-    /// and the rule from which `runner` has its expectation.
-    fn pair(&self, own: &OwnTest, namesakes: &mut [OurTest]) -> (Vec<TestDifference>, String) {
+    /// Pairs an upstream test with our most similar test of the same name and variant. Returns
+    /// their differences, and the rule that gave `runner` its expectation.
+    fn pair(
+        &self,
+        upstream: &UpstreamTest,
+        same_name: &mut [OurTest],
+    ) -> (Vec<TestDifference>, String) {
         let mut lack = TestDifference::OnlyTheirs("has no such test".into());
         let mut candidates = Vec::new();
-        for test in namesakes {
+        for test in same_name {
             if let Some(skip) = &test.listed.skipped {
                 lack = TestDifference::OnlyTheirs(format!("skips it: {skip}"));
                 continue;
             }
             match self.tree.case(test.listed.id) {
                 Ok(case) if !test.is_paired => {
-                    let differences = self.conditions.differences(&case, own);
+                    let differences = self.conditions.differences(&case, upstream);
                     candidates.push((
                         test,
                         differences,
                         case.expectation.reason.unwrap_or_default(),
                     ));
                 }
-                Ok(case) if self.conditions.argv(&case) == own.argv => {
+                Ok(case) if self.conditions.argv(&case) == upstream.argv => {
                     lack = TestDifference::Repeated;
                 }
                 Ok(_) => {}
@@ -187,8 +194,8 @@ impl Comparison<'_> {
         }
         let mut differs = false;
         for difference in differences {
-            if let Some(intention) = intention(&difference, name, rule, self.options) {
-                *findings.intended.entry(intention).or_default() += 1;
+            if let Some(intended_reason) = intended_reason(&difference, name, rule, self.options) {
+                *findings.intended.entry(intended_reason).or_default() += 1;
                 continue;
             }
             differs = true;
@@ -212,27 +219,27 @@ impl Comparison<'_> {
 struct Findings {
     /// The number of tests that either runner would run.
     tests: u64,
-    /// The number of those with a difference that is not intended.
+    /// The number of tests with an unintended difference.
     different: u64,
-    /// The number of tests for which the tree's runner has no judge.
+    /// The number of tests for which the upstream runner has no judge.
     unjudged: u64,
     causes: BTreeMap<String, CauseGroup>,
     /// The number of tests with each intended difference.
     intended: BTreeMap<&'static str, u64>,
 }
 
-/// The tests that differ for one cause.
+/// The tests that differ for the same cause.
 struct CauseGroup {
     count: u64,
-    /// The name of the first one.
+    /// The name of the first test in the group.
     example: String,
-    /// What each runner would do with it.
+    /// What `runner` and the upstream runner would do with that test.
     sides: [String; 2],
 }
 
 impl Findings {
-    /// Formats the causes, the most frequent first, and ends with the verdict.
-    fn lines(&self, listing: &OwnListing<'_>) -> Vec<String> {
+    /// Formats the causes, most frequent first, followed by the overall result.
+    fn lines(&self, listing: &UpstreamListing<'_>) -> Vec<String> {
         let runner = listing.runner;
         let mut causes = Vec::from_iter(&self.causes);
         causes.sort_by_key(|(_, group)| Reverse(group.count));
@@ -263,13 +270,13 @@ impl Findings {
         }
         if self.unjudged > 0 {
             lines.push(format!(
-                "Not compared: the judges of {}, because {runner} fails to make them",
+                "Not compared: the judges of {}, because {runner} fails to create them",
                 tests(self.unjudged)
             ));
         }
-        for (intention, count) in &self.intended {
+        for (intended_reason, count) in &self.intended {
             lines.push(format!(
-                "Intended difference in {}: {intention}",
+                "Intended difference in {}: {intended_reason}",
                 tests(*count)
             ));
         }
@@ -293,7 +300,7 @@ fn tests(count: u64) -> String {
     }
 }
 
-/// Formats a number with commas between its thousands.
+/// Formats a number with thousands separators.
 fn grouped(number: u64) -> String {
     if number < 1000 {
         number.to_string()

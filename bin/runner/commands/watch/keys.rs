@@ -1,4 +1,4 @@
-//! The keys of `--watch`, while it waits.
+//! Keyboard input for `--watch` between rounds.
 
 use std::time::{Duration, Instant};
 
@@ -9,19 +9,19 @@ use flotilla_run::Request;
 use flotilla_run::helper_commands::reaper_command;
 use flotilla_run::outputs::keys;
 
-/// The time between two looks at the keyboard.
+/// How often to poll the keyboard.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// What the user asks for.
+/// The action that the user requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// Another round with the tests of the last one.
+    /// Rerun the tests of the last round.
     Again,
-    /// Only the tests that have failed, until they pass.
+    /// Run only the failed tests, until they pass.
     Failures,
-    /// All tests that the command line selects.
+    /// Run all tests that the command line selects.
     All,
-    /// The end.
+    /// Exit.
     Quit,
 }
 
@@ -43,12 +43,13 @@ impl Keyboard {
                 .inspect_err(|error| log::warn!("keys have no effect: {error}"))
                 .ok();
         }
-        // The first look changes the terminal's modes, so that no key is lost once the prompt is there.
+        // The first read changes the terminal modes, so do it now: no key must be lost once the
+        // prompt is shown.
         keyboard.wait(Duration::ZERO);
         keyboard
     }
 
-    /// Returns the lines that say what happens next.
+    /// Returns the prompt to show while waiting.
     pub fn prompt(&self) -> &'static str {
         match self.reaper {
             Some(_) => {
@@ -58,8 +59,8 @@ impl Keyboard {
         }
     }
 
-    /// Waits for a key, at most for `patience`.
-    pub fn wait(&mut self, patience: Duration) -> Option<Key> {
+    /// Waits up to `timeout` for a key.
+    pub fn wait(&mut self, timeout: Duration) -> Option<Key> {
         let start = Instant::now();
         loop {
             let typed = self.reaper.as_mut().map(ReaperGuard::read_keys);
@@ -72,7 +73,7 @@ impl Keyboard {
                     _ => {}
                 }
             }
-            if start.elapsed() >= patience {
+            if start.elapsed() >= timeout {
                 return None;
             }
             std::thread::sleep(POLL_INTERVAL);

@@ -1,4 +1,4 @@
-//! `--watch`: runs the tests again whenever anything has changed that they or their selection depend on.
+//! `--watch`: reruns the tests whenever anything changes that they or their selection depend on.
 
 mod keys;
 mod polling;
@@ -6,7 +6,7 @@ mod polling;
 use flotilla_messages::{ExitCode, StopReason};
 use flotilla_report::Console;
 use flotilla_report::terminal::can_redraw;
-use flotilla_run::{Request, RunContext, RunError, RunRecord, refuse, run_observed, tell_error};
+use flotilla_run::{Request, RunContext, RunError, RunRecord, print_error, refuse, run_observed};
 
 use self::keys::{Key, Keyboard};
 use self::polling::{Wakeup, WatchedFiles};
@@ -14,25 +14,25 @@ use crate::runner::args::Args;
 use crate::runner::resolve::{Mode, ResolveError, resolve};
 use crate::runner::sandbox::check_checkout;
 
-/// The control sequence that clears the screen. What has scrolled away stays.
+/// The control sequence that clears the screen but keeps the scrollback.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
-/// Runs `first`, and after each change what `args` resolve to then, until a signal or the key `q` comes. `tell` gets the notes about the
-/// settings. Returns the exit code.
-pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
+/// Runs `first`, then re-resolves `args` and runs again after each change, until a signal arrives
+/// or `q` is pressed. `print_note` receives notes about the settings. Returns the exit code.
+pub fn main(args: &Args, first: &Request, print_note: &dyn Fn(String)) -> ExitCode {
     let context = RunContext::new(&first.outputs);
     let mut console = Console::monochrome();
     let mut files = WatchedFiles::default();
     let mut chosen = args.clone();
     let mut record = round(first, &context, &mut files);
-    if is_mistake(&record) {
+    if is_fatal(&record) {
         return record.conclusion().exit_code;
     }
     loop {
         if let Some(StopReason::Interrupted | StopReason::Terminated) = record.end.summary.stopped {
             return record.conclusion().exit_code;
         }
-        // Once the failures are mended, the other tests matter again.
+        // Once the failures are fixed, go back to the full selection.
         if record.conclusion().is_passed() {
             chosen.clone_from(args);
         }
@@ -55,17 +55,17 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
         };
         let start = if can_redraw() { CLEAR_SCREEN } else { "\n" };
         console.write_after(start, format!("{title}\n").as_bytes());
-        // No round begins, so the reports stay those of the last one.
+        // Exit without starting a round, so that the reports from the last round are kept.
         if let Err(error) = first.environment.program.path() {
-            tell_error(&error);
+            print_error(&error);
             return ExitCode::Broken;
         }
         // A build may have added hard links since the last round.
         if let Err(error) = check_checkout(&first.environment) {
-            tell_error(&error);
+            print_error(&error);
             return error.exit_code();
         }
-        let resolved = resolve(&chosen, &Mode::Watch, &first.environment, tell);
+        let resolved = resolve(&chosen, &Mode::Watch, &first.environment, print_note);
         record = match resolved {
             Ok(mut request) if request.subject.root == first.subject.root => {
                 request.outputs.opens_html = false;
@@ -82,7 +82,8 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
     }
 }
 
-/// Ends a round that cannot begin. The settings that named the reports may be unreadable, but those reports must not stay green.
+/// Records a round that cannot start. Uses the last request, because the settings that specify the
+/// reports may be unreadable and those reports must not stay green.
 fn refused(error: &ResolveError, context: &RunContext, files: &WatchedFiles) -> RunRecord {
     let mut request = files.last_request().clone();
     request.outputs.opens_html = false;
@@ -96,8 +97,9 @@ fn round(request: &Request, context: &RunContext, files: &mut WatchedFiles) -> R
     record
 }
 
-/// Whether the first round shows that the command cannot work. In later ones, the next build or edit may mend an error.
-fn is_mistake(first: &RunRecord) -> bool {
+/// Whether the first round shows that the command can never work. In later rounds, the next build
+/// or edit may fix an error.
+fn is_fatal(first: &RunRecord) -> bool {
     match &first.error {
         None | Some(RunError::Actors(_)) => false,
         Some(RunError::Plan(error)) => !error.is_empty_selection(),

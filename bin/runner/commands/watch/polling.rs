@@ -1,15 +1,16 @@
-//! Waits for a change in the files of a run.
+//! Waits for a run's files to change.
 //!
-//! The files are polled, for the reason that the engine is during a run: notifications are limited in number, and miss what
-//! other machines write. There are two kinds of files:
+//! The files are polled, like the engine during a run, because file notifications are limited in
+//! number and miss writes from other machines. There are two kinds of files:
 //!
-//! - A change of one that the last run has used starts a round.
-//! - A change of any other file in the suites may be a new test, or only the scratch file of an editor. So the tests are
-//!   selected anew, and a round starts only if there are more of them.
+//! - A change to a file that the last run used starts a round.
+//! - A change to any other file in the suites may be a new test or just an editor's scratch file.
+//!   The tests are selected again, and a round starts only if the selection has grown.
 //!
-//! The runner knows what it writes itself, but not what tests write. So a change during a round is taken for an edit, and
-//! starts the next, unless the file has the same bytes as before or the round has created it. If that happens in several
-//! rounds in a row, the tests seem to be the cause, and the user is told that no further round starts.
+//! The runner knows which files it writes, but not which files tests write. A change during a round
+//! is therefore treated as an edit and starts the next round, unless the content is unchanged or
+//! the round created the file. If that happens several rounds in a row, the tests are probably the
+//! cause, so the user is warned and no further round starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -26,28 +27,28 @@ use walkdir::{DirEntry, WalkDir};
 
 use super::keys::{Key, Keyboard};
 
-/// The shortest time between two looks at the files.
+/// The minimum polling interval.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
-/// Looking at the files of each kind takes at most one part in this many of a processor's time.
+/// Polling each kind of file uses at most `1 / IDLE_FACTOR` of a processor.
 const IDLE_FACTOR: u32 = 10;
-/// A file that has not changed for this long is taken to be complete.
+/// A file that has not changed for this long is assumed to be completely written.
 const QUIET_TIME: Duration = Duration::from_millis(500);
 /// The depth below the test root at which a new suite has its `suite.toml`.
 const SUITE_DEPTH: usize = 2;
 
-/// The number of rounds in a row that a change during the round before may start.
-const MAX_FOLLOWING_ROUNDS: u32 = 2;
-/// The size in bytes up to which the content of a file is compared.
+/// The maximum number of consecutive rounds triggered by a change during the previous round.
+const MAX_CHAINED_ROUNDS: u32 = 2;
+/// The maximum size, in bytes, of a file whose content is compared.
 const MAX_COMPARED_BYTES: u64 = 1 << 20;
 
-/// The state of files; `None` for one that does not exist.
+/// The state of each file; `None` if it does not exist.
 type Stamps = BTreeMap<PathBuf, Option<FileStamp>>;
 
 /// What ends the wait for the next round.
 pub enum Wakeup {
-    /// Something has changed, as this sentence says.
+    /// Something changed; the string describes what.
     Change(String),
-    /// The user has pressed a key.
+    /// The user pressed a key.
     Key(Key),
 }
 
@@ -56,15 +57,15 @@ pub enum Wakeup {
 pub struct WatchedFiles {
     request: Request,
     files: RunFiles,
-    /// The files that were used, as they were before the round read them.
+    /// The state of the files that were used, from before the round read them.
     stamps: Stamps,
-    /// The digests of their contents, if they are small.
+    /// Content digests of the small files.
     contents: BTreeMap<PathBuf, u64>,
-    /// The files that commands name, and that a round has created.
+    /// Files that test commands reference and that a round created.
     outputs: BTreeSet<PathBuf>,
-    /// The number of rounds in a row that a change during the round before has started.
-    following_rounds: u32,
-    /// Why the last round selected nothing, if an error was the reason.
+    /// The number of consecutive rounds triggered by a change during the previous round.
+    chained_rounds: u32,
+    /// The error that made the last round select nothing, if any.
     error: Option<String>,
 }
 
@@ -74,7 +75,8 @@ impl WatchedFiles {
         &self.request
     }
 
-    /// Notes the settings before a round reads them. The files of the round before stay, in case this one has no plan.
+    /// Records the settings files before a round reads them. The previous round's files stay
+    /// watched, in case planning fails.
     pub fn begin_round(&mut self, request: &Request) {
         self.request = request.clone();
         let engines = std::mem::take(&mut self.files.engines);
@@ -89,7 +91,7 @@ impl WatchedFiles {
         }
     }
 
-    /// Notes the files of the tests before these run.
+    /// Records the state of the test files before the tests run.
     pub fn note_plan(&mut self, plan: &Plan) {
         self.files = plan.files(&self.request);
         for named in std::mem::take(&mut self.files.named) {
@@ -105,7 +107,8 @@ impl WatchedFiles {
             let now = stamp(path);
             let state = earlier.remove(path).unwrap_or(now);
             self.stamps.insert(path.clone(), state);
-            // A file that has changed since the round began may have been read in its old state.
+            // A file that changed after the round started may have been read in its old state, so
+            // don't record its current content.
             if state == now && !self.files.engines.contains(path) {
                 self.contents
                     .extend(content(path).map(|digest| (path.clone(), digest)));
@@ -113,7 +116,7 @@ impl WatchedFiles {
         }
     }
 
-    /// Accepts the changes that the round has made itself.
+    /// Accepts the changes that the round itself made.
     pub fn end_round(&mut self, record: &RunRecord) {
         self.error = record.error.as_ref().map(ToString::to_string);
         let mut edited = Stamps::new();
@@ -147,13 +150,14 @@ impl WatchedFiles {
         }
     }
 
-    /// Counts a change during a round. Returns true, and says so, if it must not start another one.
+    /// Counts a change during a round. Returns whether the limit on chained rounds is exceeded, in
+    /// which case it prints a warning and no round must start.
     fn is_looping(&mut self, change: &str) -> bool {
-        self.following_rounds += 1;
-        let is_looping = self.following_rounds > MAX_FOLLOWING_ROUNDS;
+        self.chained_rounds += 1;
+        let is_looping = self.chained_rounds > MAX_CHAINED_ROUNDS;
         if is_looping {
             notice!(
-                "runner: warning: {change} during this run too, so the tests may be the cause; that starts no further run"
+                "runner: warning: {change} during this run too, so the tests may be the cause; not running again"
             );
         }
         is_looping
@@ -164,10 +168,10 @@ impl WatchedFiles {
         relative.unwrap_or(file).display().to_string()
     }
 
-    /// Waits until a round is due and no file is being written any more, or until a key is pressed.
+    /// Waits until a round is due and all files have settled, or until a key is pressed.
     ///
     /// # Errors
-    /// The meaning of a signal that came first.
+    /// Returns the stop reason if a signal arrives first.
     pub fn wait_for_change(
         &mut self,
         context: &RunContext,
@@ -185,8 +189,8 @@ impl WatchedFiles {
             if let Some(reason) = context.signal() {
                 return Err(reason);
             }
-            let looked = Instant::now();
-            let mut is_quiet = looked.saturating_duration_since(last_change) >= QUIET_TIME;
+            let polled_at = Instant::now();
+            let mut is_quiet = polled_at.saturating_duration_since(last_change) >= QUIET_TIME;
             for (path, state) in &mut seen {
                 let now = stamp(path);
                 if std::mem::replace(state, now) != now {
@@ -194,12 +198,12 @@ impl WatchedFiles {
                     is_quiet = false;
                 }
             }
-            let pause = MIN_INTERVAL.max(looked.elapsed() * IDLE_FACTOR);
+            let pause = MIN_INTERVAL.max(polled_at.elapsed() * IDLE_FACTOR);
 
             if is_quiet && let Some(file) = self.first_change(&seen) {
                 let change = format!("{} has changed.", self.shown(file));
                 if seen != at_end {
-                    self.following_rounds = 0;
+                    self.chained_rounds = 0;
                 }
                 self.stamps = seen;
                 return Ok(Wakeup::Change(change));
@@ -210,21 +214,21 @@ impl WatchedFiles {
                     && (is_later || !self.is_looping("the selection has changed"))
                 {
                     if is_later {
-                        self.following_rounds = 0;
+                        self.chained_rounds = 0;
                     }
                     return Ok(Wakeup::Change("The selected tests have changed.".into()));
                 }
             }
             if let Some(key) = keyboard.wait(pause) {
                 self.stamps = seen;
-                self.following_rounds = 0;
+                self.chained_rounds = 0;
                 return Ok(Wakeup::Key(key));
             }
         }
     }
 
-    /// Returns the first file that has changed. While an engine is missing, only the settings count: a build removes it
-    /// long before the new one is linked.
+    /// Returns the first changed file. While an engine is missing, only settings files are
+    /// considered, because a build removes the engine long before it links the new one.
     fn first_change<'a>(&self, now: &'a Stamps) -> Option<&'a Path> {
         let has_engines = self.files.engines.iter().all(|engine| engine.exists());
         for (path, state) in now {
@@ -237,7 +241,8 @@ impl WatchedFiles {
         None
     }
 
-    /// Whether a round would now run a test that the last one did not, or end with another error.
+    /// Whether a round would now run a test that the last one did not, or fail with a different
+    /// error.
     fn selects_more(&self, context: &RunContext) -> Result<bool, StopReason> {
         let mut silent = self.request.clone();
         silent.outputs.console = None;
@@ -254,39 +259,41 @@ impl WatchedFiles {
     }
 }
 
-/// Looks at all files in the directories of the suites.
+/// Polls all files in the suite directories.
 struct SuitePoll {
-    /// The digest of their states at the last look; `None` before the first.
+    /// The digest of the files' states at the last poll; `None` before the first.
     digest: Option<u64>,
-    /// Whether they may have changed since the tests were last selected.
+    /// Whether the files may have changed since the tests were last selected.
     has_change: bool,
-    /// The number of looks that have found a change. The first one stands for what happened during the round.
+    /// The number of polls that found a change. The first one represents whatever happened during
+    /// the round.
     changes: u32,
-    next_look: Instant,
+    next_poll: Instant,
 }
 
 impl SuitePoll {
-    /// Begins to look. The first look counts as a change, since a test may have been added while the round ran.
+    /// Starts polling. The first poll is treated as a change, since a test may have been added
+    /// during the round.
     fn new() -> Self {
         Self {
             digest: None,
             has_change: true,
             changes: 0,
-            next_look: Instant::now(),
+            next_poll: Instant::now(),
         }
     }
 
-    /// Looks if it is time for that. Returns true once for each change, when the files have stopped changing.
+    /// Polls if a poll is due. Returns true once per change, after the files have settled.
     fn has_settled_change(&mut self, files: &RunFiles) -> bool {
-        let looked = Instant::now();
-        if looked < self.next_look {
+        let polled_at = Instant::now();
+        if polled_at < self.next_poll {
             return false;
         }
         let mut digest = digest_of(&files.test_root, SUITE_DEPTH);
         for dir in &files.searched {
             digest = digest.wrapping_add(digest_of(dir, usize::MAX));
         }
-        self.next_look = Instant::now() + QUIET_TIME.max(looked.elapsed() * IDLE_FACTOR);
+        self.next_poll = Instant::now() + QUIET_TIME.max(polled_at.elapsed() * IDLE_FACTOR);
         if self.digest.replace(digest) != Some(digest) {
             self.has_change = true;
             self.changes += 1;
@@ -296,7 +303,7 @@ impl SuitePoll {
     }
 }
 
-/// Returns a digest of the names and states of the files below a directory, whatever their order.
+/// Returns an order-independent digest of the names and states of the files below a directory.
 fn digest_of(dir: &Path, depth: usize) -> u64 {
     let mut sum = 0_u64;
     for file in files_below(dir, depth) {
@@ -311,7 +318,7 @@ fn files_below(dir: &Path, depth: usize) -> impl Iterator<Item = PathBuf> + use<
         .max_depth(depth)
         .follow_links(true)
         .into_iter();
-    // Hidden files are those of editors, of git and of the history.
+    // Hidden files belong to editors, git or the history.
     let entries =
         walk.filter_entry(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
     entries
@@ -332,7 +339,7 @@ fn hash(value: &impl Hash) -> u64 {
 
 fn stamp(path: &Path) -> Option<FileStamp> {
     let found = path.metadata().ok()?;
-    // A directory changes with every file that a test creates in it.
+    // Ignore directories, which change whenever a test creates a file in them.
     if found.is_dir() {
         return None;
     }

@@ -1,7 +1,8 @@
-//! `runner why`: collects what the records and the tree say about a test. [`flotilla_report::why`] words the answers.
+//! `runner why`: gathers information about a test from the recorded runs and the checkout.
+//! [`flotilla_report::why`] formats the answers.
 
+mod current_tree;
 mod records;
-mod today;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -16,11 +17,11 @@ use flotilla_report::format::{clause, command_line};
 use flotilla_report::printable::{for_stdout, printable_json};
 use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::finding::AskedTest;
-use flotilla_report::why::trail::MachineParts;
+use flotilla_report::why::trail::MachineUsage;
 use flotilla_report::why::{MachinesAnswer, TEXT_COLUMN, TestAnswer, some_of};
 use flotilla_run::request::{Environment, Selection};
 
-use self::today::TodaysTree;
+use self::current_tree::CurrentTree;
 use super::error::CommandError;
 use super::runs::Records;
 use crate::runner::args::help::showing_only;
@@ -52,13 +53,13 @@ Without TEST, the answer is about the first failure of the last run, or else abo
 
 RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
 
-Rules, flags and variants are read from the current tree, with the options of the run. \
-Any option of a run can be given here, to see what it would change.
+Rules, flags and variants are read from the current checkout, using the run's options. \
+You can pass any run option to see what it would change.
 
 Exit codes:
   0  success, whatever the test's outcome was
   2  no such test or run, or an invalid option
-  5  the tree cannot be read";
+  5  the checkout cannot be read";
 
 /// Returns the command line of `runner why`.
 pub fn command() -> Command {
@@ -100,12 +101,12 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     Ok(ExitCode::Success)
 }
 
-/// Where to look for an answer.
+/// The options and recorded runs that `runner why` consults.
 struct Inquiry<'a> {
-    /// The options of a run on this command line.
+    /// The run options given on this command line.
     given: Args,
     place: Records<'a>,
-    /// The run, if one is named.
+    /// The run, if one was specified.
     run: Option<RunRef>,
 }
 
@@ -133,7 +134,7 @@ impl Inquiry<'_> {
 
     fn about_machines(&self) -> Result<MachinesAnswer, CommandError> {
         let mut reader = self.named_or_last()?;
-        let mut machines = MachineParts::default();
+        let mut machines = MachineUsage::default();
         reader.play(&mut |event| machines.event(event))?;
         Ok(MachinesAnswer {
             run: records::label(&reader),
@@ -148,12 +149,14 @@ impl Inquiry<'_> {
         } else {
             self.named_or_last().ok()
         };
-        // The tree tells which test the text means, and a run tells with which options to open the tree. So the search
-        // begins with the named or last run, and opens the tree again if another run turns out to be the one to explain.
-        let mut tree = TodaysTree::open(&self.given, self.place.environment, reader.as_ref(), text);
+        // The tree determines which test `text` refers to, but a run determines the options with
+        // which to open the tree. So start with the specified or last run, and reopen the tree if a
+        // different run turns out to be the one to explain.
+        let mut tree =
+            CurrentTree::open(&self.given, self.place.environment, reader.as_ref(), text);
         let test = asked_test(
             text,
-            &tree.as_ref().map(TodaysTree::names).unwrap_or_default(),
+            &tree.as_ref().map(CurrentTree::names).unwrap_or_default(),
         )?;
         let mut answer = TestAnswer {
             test: test.path.clone(),
@@ -165,7 +168,7 @@ impl Inquiry<'_> {
             .map(|store| records::mentions(store, &test, &mut answer.notes))
             .unwrap_or_default();
         let last = reader.as_ref().and_then(RunReader::number);
-        // The run to explain is the latest one that has the test, or the latest of all if none has it.
+        // Explain the latest run that contains the test, or the latest overall if none does.
         let best = mentions
             .iter()
             .max_by_key(|one| (!one.findings.is_empty(), one.number))
@@ -187,7 +190,7 @@ impl Inquiry<'_> {
             reader = best
                 .map(|number| self.place.open(&RunRef::Number(number)))
                 .transpose()?;
-            tree = TodaysTree::open(&self.given, self.place.environment, reader.as_ref(), text);
+            tree = CurrentTree::open(&self.given, self.place.environment, reader.as_ref(), text);
         }
         match reader {
             Some(mut run) => {
@@ -195,7 +198,8 @@ impl Inquiry<'_> {
                 if answer.results.is_empty() {
                     answer.absent = cause_of_absence(&run, run.state(), &test, tree.as_ref().ok());
                 }
-                // The history knows only the latest change, and only of runs on this build.
+                // The history stores only the latest change, and only for local runs, so it does
+                // not apply to any other run.
                 if let Ok(store) = &store
                     && run.is_own()
                     && run.number() == best
@@ -207,20 +211,21 @@ impl Inquiry<'_> {
                         &answer.results,
                     ) {
                         Ok(changes) => answer.history = changes,
-                        Err(error) => answer.notes.push(format!("Left out: {error}")),
+                        Err(error) => answer.notes.push(format!("Ignored: {error}")),
                     }
                 }
             }
             None => answer.notes.push("No recorded runs for this build.".into()),
         }
-        for warning in tree.iter().flat_map(TodaysTree::warnings) {
+        for warning in tree.iter().flat_map(CurrentTree::warnings) {
             notice!("runner: warning: {warning}");
         }
         answer.today = tree
             .as_ref()
             .map(|tree| tree.answers(&test))
             .unwrap_or_default();
-        // A test that neither the run nor the tree has is an error. If only the tree lacks it, the answer says so.
+        // A test that is in neither the run nor the tree is an error. If only the tree lacks it,
+        // add a note.
         match tree {
             _ if !answer.today.is_empty() => {}
             tree if answer.results.is_empty() => {
@@ -228,9 +233,9 @@ impl Inquiry<'_> {
             }
             Ok(_) => answer
                 .notes
-                .push("The current tree does not have this test.".into()),
+                .push("The current checkout does not have this test.".into()),
             Err(error) => answer.notes.push(format!(
-                "Nothing from the current tree: {}",
+                "Cannot read the current checkout: {}",
                 error.to_string().lines().next().unwrap_or_default()
             )),
         }
@@ -241,15 +246,15 @@ impl Inquiry<'_> {
         &self,
         text: &str,
         test: &AskedTest,
-        tree: Result<TodaysTree, CommandError>,
+        tree: Result<CurrentTree, CommandError>,
     ) -> CommandError {
         let recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
         let message =
             |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
         CommandError::NoMatch(match tree {
-            Ok(tree) if tree.names().is_empty() => {
-                tree.misspelt().unwrap_or_else(|| message(recorded()))
-            }
+            Ok(tree) if tree.names().is_empty() => tree
+                .misspelling_message()
+                .unwrap_or_else(|| message(recorded())),
             Ok(_) => format!(
                 "no test matches '{text}': {} has no such variant",
                 test.path
@@ -263,9 +268,9 @@ impl Inquiry<'_> {
     }
 }
 
-/// Returns the test that a text means, given the `names` that it selects in the current tree.
+/// Returns the test that `text` refers to, given the `names` that it selects in the current tree.
 fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, CommandError> {
-    // A test's own name may end in brackets.
+    // A test's name may itself end in parentheses, so don't parse a variant out of an exact match.
     let printed = if names == [text] {
         None
     } else {
@@ -293,7 +298,7 @@ fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, CommandError> {
         _ if names.is_empty() || names.contains(&typed) => typed,
         _ => {
             return Err(CommandError::NoMatch(format!(
-                "'{text}' matches {} tests; name one: {}",
+                "'{text}' matches {} tests\nhelp: specify one: {}",
                 names.len(),
                 some_of(names)
             )));
@@ -305,7 +310,7 @@ fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, CommandError> {
     })
 }
 
-/// Adds what a run says, compared with the runs of its configuration before it.
+/// Adds a run's results, compared with earlier runs of the same configuration.
 fn add_run(
     answer: &mut TestAnswer,
     reader: &mut RunReader,
@@ -315,7 +320,7 @@ fn add_run(
     let (mut results, machines) = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);
     for finding in &mut results {
-        finding.recall(&earlier);
+        finding.compare_with_earlier(&earlier);
     }
     answer.run = Some(records::label(reader));
     answer.results = results;
@@ -323,13 +328,13 @@ fn add_run(
     Ok(())
 }
 
-/// Returns why a run has no result for a test, or the possible causes; `None` if the run gives no hint. A log does not
-/// name the tests that were not selected, so this is inferred from its request.
+/// Returns why a run has no result for a test, or the possible causes; `None` if there is no
+/// indication. A log does not list unselected tests, so this is inferred from the run's request.
 fn cause_of_absence(
     run: &RunReader,
     state: RunState,
     test: &AskedTest,
-    tree: Option<&TodaysTree>,
+    tree: Option<&CurrentTree>,
 ) -> Option<String> {
     let info = run.info();
     let builds = run.header().builds;
@@ -350,13 +355,13 @@ fn cause_of_absence(
             build.variants.join(", ")
         ));
     }
-    // The tree's part of the answer explains a test that no run would have.
+    // If no run would include the test, the tree's part of the answer already explains why.
     let tree = tree.filter(|tree| {
         tree.answers(test)
             .iter()
             .any(|one| !one.test.instances.is_empty())
     })?;
-    // A merged run has only the request of its first part.
+    // A merged run only keeps the request of its first part, so nothing can be inferred from it.
     if info.merged > 0 {
         return None;
     }
@@ -368,7 +373,7 @@ fn cause_of_absence(
     for text in request.exclude.chunks(1) {
         if selects(text) == Some(true) {
             return Some(format!(
-                "it was left out by --exclude {}",
+                "it was excluded by --exclude {}",
                 command_line(text)
             ));
         }

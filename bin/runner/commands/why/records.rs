@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use flotilla_history::{DatabaseError, HistoryReader, KeptTest};
+use flotilla_history::{DatabaseError, HistoryReader, TestHistory};
 use flotilla_messages::name::typed;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Cases, EventKind};
@@ -11,26 +11,26 @@ use flotilla_report::format::{command_line, date};
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::RunLabel;
 use flotilla_report::why::finding::{AskedTest, Finding, TestSearch};
-use flotilla_report::why::trail::MachineParts;
+use flotilla_report::why::trail::MachineUsage;
 
-use super::today::deciding_options;
+use super::current_tree::deciding_options;
 use flotilla_run::request::IdParts;
 
-/// What a recorded run says about a test, without where it ran and why.
+/// A recorded run's findings for a test, without the details of where it ran and why.
 pub struct Mention {
     /// The run's number.
     pub number: u64,
-    /// How far it is.
+    /// Whether the run is in progress, finished or cut short.
     pub state: RunState,
     configuration: String,
     started: SystemTime,
     is_copy: bool,
-    /// Empty if the run does not have the test.
+    /// Empty if the run does not contain the test.
     pub findings: Vec<Finding>,
 }
 
-/// Looks for a test in all runs of a store, and returns them in the order of their starts. Those that cannot be read
-/// get a note instead.
+/// Searches all runs in a store for a test, and returns them sorted by start time. Unreadable runs
+/// add a note instead.
 pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) -> Vec<Mention> {
     let name = test
         .path
@@ -51,13 +51,13 @@ pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) 
             findings,
         })
     };
-    let mut note = |error: RecordError| notes.push(format!("Left out: {error}"));
+    let mut note = |error: RecordError| notes.push(format!("Ignored: {error}"));
     let numbers = store.numbers().map_err(&mut note).unwrap_or_default();
     let mut all: Vec<_> = numbers
         .into_iter()
         .filter_map(|number| read(number).map_err(&mut note).ok())
         .collect();
-    // An imported run has a new number, however old it is.
+    // Sort by time rather than number, since an imported run gets a new number however old it is.
     all.sort_by_key(|mention| mention.started);
     all
 }
@@ -66,8 +66,9 @@ fn is_copy(run: &RunReader) -> bool {
     run.info().imported || run.info().merged > 0
 }
 
-/// Returns the findings of the runs of the same configuration before `run`, which has `results`; a file has none before
-/// it. What imported or merged runs repeat counts once.
+/// Returns the findings from runs of the same configuration that precede `run`, whose own findings
+/// are `results`. A run opened from a file has no predecessors. Findings duplicated by imported or
+/// merged runs are counted once.
 pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> Vec<Vec<Finding>> {
     all.truncate(
         all.iter()
@@ -98,7 +99,8 @@ pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> V
     all.into_iter().map(|one| one.findings).collect()
 }
 
-/// Returns the changes of a test's outcome that its latest `results` do not show: the history outlasts the records.
+/// Returns the outcome changes that a test's latest `results` do not show. The history is kept
+/// longer than the records.
 pub fn older_changes(
     store: &RecordStore,
     configuration: &str,
@@ -108,16 +110,16 @@ pub fn older_changes(
     let Some(history) = HistoryReader::open(&store.history())? else {
         return Ok(Vec::new());
     };
-    let line = |KeptTest {
+    let line = |TestHistory {
                     id,
                     variation,
                     record,
-                }: KeptTest| {
-        let is_news = results.is_empty()
+                }: TestHistory| {
+        let is_unreported = results.is_empty()
             || results
                 .iter()
                 .any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
-        if !is_news || !test.includes(&variation) {
+        if !is_unreported || !test.includes(&variation) {
             return None;
         }
         let before = record.changed_from?;
@@ -135,11 +137,11 @@ pub fn older_changes(
     ))
 }
 
-/// Reads a run to its end, and returns what it says about a test and about its machines.
+/// Reads a run to the end, and returns its findings for a test and its information about machines.
 pub fn search(
     reader: &mut RunReader,
     test: &AskedTest,
-) -> Result<(Vec<Finding>, MachineParts), RecordError> {
+) -> Result<(Vec<Finding>, MachineUsage), RecordError> {
     let run = label(reader);
     let cases = reader.cases();
     let mut search = TestSearch::new(
@@ -152,7 +154,7 @@ pub fn search(
     Ok(search.finish())
 }
 
-/// Describes a run. Whether it is complete is known only once it is read.
+/// Describes a run. Whether the run is complete is only known once it has been read.
 pub fn label(reader: &RunReader) -> RunLabel {
     let info = reader.info();
     let words = ["runner".into()]
@@ -174,14 +176,14 @@ pub fn label(reader: &RunReader) -> RunLabel {
             RunState::Running => Some("still running"),
             RunState::Cut => Some("it was killed, or its record is truncated"),
             RunState::Finished if reader.check_valid().is_err() => {
-                Some("its results are not valid: one of its machines gave wrong ones")
+                Some("its results are not valid: one of its machines reported wrong results")
             }
             RunState::Finished => None,
         },
     }
 }
 
-/// Returns the name of the first test of a run whose outcome was unexpected.
+/// Returns the name of the first test in a run with an unexpected outcome.
 pub fn first_failure(reader: RunReader) -> Option<String> {
     reader.flatten().find_map(|event| match event.kind {
         EventKind::Finished(report) if !report.as_expected => {
@@ -191,7 +193,7 @@ pub fn first_failure(reader: RunReader) -> Option<String> {
     })
 }
 
-/// Returns the test of a run that may have been meant.
+/// Returns the test in a run that the user most likely meant.
 pub fn nearest_test(mut reader: RunReader, text: &str) -> Option<String> {
     let mut names = BTreeSet::new();
     for event in reader.by_ref().flatten() {

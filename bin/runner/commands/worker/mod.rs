@@ -1,4 +1,4 @@
-//! `runner worker`: runs tests for another runner. Only Linux has workers.
+//! `runner worker`: runs tests for another runner. Workers are only supported on Linux.
 
 mod options;
 #[cfg(target_os = "linux")]
@@ -17,7 +17,7 @@ pub fn command() -> Command {
     WorkerCommand::command()
 }
 
-/// Refuses the command.
+/// Reports that the command is not supported on this platform.
 #[cfg(not(target_os = "linux"))]
 pub fn main(
     _: &clap::ArgMatches,

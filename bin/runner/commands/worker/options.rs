@@ -7,12 +7,13 @@ use clap::Parser;
 
 /// Runs tests for another runner
 ///
-/// With --join, it connects to a runner that was started with --listen. It needs only that connection and the secret:
-/// no daemon, no pairing, no checkout. It comes back after a lost connection, and ends with 0 when the run is over,
-/// or with 5 if it cannot run the tests.
+/// With --join, the worker connects to a runner that was started with --listen. It needs only that
+/// connection and the secret: no daemon, pairing or checkout. It reconnects after a lost
+/// connection, and exits with code 0 when the run is over, or 5 if it cannot run the tests.
 ///
-/// Without --join, it works over standard input and output for the runner that started it. --ssh and --slurm start it
-/// for you. For --launch, write a command that ends in 'runner worker', such as 'docker exec -i NAME runner worker'.
+/// Without --join, it serves the runner that started it over stdin and stdout. --ssh and --slurm
+/// start it for you. For --launch, write a command that ends in 'runner worker', such as 'docker
+/// exec -i NAME runner worker'.
 #[derive(Debug, Parser)]
 #[command(
     name = "runner worker",
@@ -20,18 +21,19 @@ use clap::Parser;
     max_term_width = 80
 )]
 pub struct WorkerCommand {
-    /// Number of tests to run in parallel [default: one for each processor].
+    /// Number of tests to run in parallel [default: one per processor].
     #[arg(short, long, value_name = "N")]
     pub jobs: Option<u16>,
 
-    /// Directory that keeps the inputs for the next run [default: ~/.cache/flotilla/worker/HOSTNAME; for root without
-    /// confinement, /var/cache/flotilla/worker/HOSTNAME].
+    /// Directory that caches inputs between runs [default: ~/.cache/flotilla/worker/HOSTNAME; for
+    /// root without confinement, /var/cache/flotilla/worker/HOSTNAME].
     #[arg(long, value_name = "DIR")]
     pub store: Option<PathBuf>,
 
-    /// Change a setting of peerd's section 'work', such as work.confine=full. Can be repeated. Variables such as
-    /// FLOTILLA_WORK__CONFINE work too. By default, tests are confined fully where that is possible, and otherwise not
-    /// at all; work.confine is the least that the worker accepts.
+    /// Override a setting in peerd's 'work' section, such as work.confine=full. Can be repeated.
+    /// Variables such as FLOTILLA_WORK__CONFINE work too. By default, tests are fully confined
+    /// where possible, and otherwise not at all; work.confine is the minimum that the worker
+    /// accepts.
     #[arg(long, value_name = "work.KEY=VALUE")]
     pub set: Vec<String>,
 
@@ -39,8 +41,8 @@ pub struct WorkerCommand {
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
 
-    /// Join the runner that listens at this address. The secret is read from FLOTILLA_JOIN_SECRET. Can be repeated for a
-    /// runner with several addresses.
+    /// Join the runner that listens at this address. The secret is read from FLOTILLA_JOIN_SECRET.
+    /// Can be repeated for a runner with several addresses.
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "socket", value_parser = host_and_port)]
     pub join: Vec<String>,
 
@@ -48,15 +50,16 @@ pub struct WorkerCommand {
     #[arg(long, value_name = "ID", requires = "join")]
     pub join_id: Option<String>,
 
-    /// Read the secret from this file instead, which must have the mode 0600.
+    /// Read the secret from this file instead, which must have mode 0600.
     #[arg(long, value_name = "FILE", requires = "join")]
     pub join_secret_file: Option<PathBuf>,
 
-    /// How long to look for the runner, at first and after a lost connection. Then the worker ends with 0.
+    /// How long to try to reach the runner, at startup and after a lost connection, before exiting
+    /// with code 0.
     #[arg(long, value_name = "SECONDS", requires = "join", default_value_t = 300)]
     pub join_wait: u32,
 
-    /// Print a new secret for --join and --listen, and do nothing else.
+    /// Print a new secret for --join and --listen, and exit.
     #[arg(long, exclusive = true)]
     pub new_secret: bool,
 
@@ -64,7 +67,8 @@ pub struct WorkerCommand {
     pub pilot: Option<u32>,
 }
 
-/// Checks that an address has a port. A worker would look for a misspelt one for minutes, and then end with 0.
+/// Checks that an address includes a port. Otherwise a worker would retry a mistyped address for
+/// minutes, and then exit with code 0.
 fn host_and_port(text: &str) -> Result<String, &'static str> {
     match text.rsplit_once(':') {
         Some((host, port))

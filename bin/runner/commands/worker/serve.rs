@@ -1,4 +1,4 @@
-//! Serves one runner until it ends, or a signal comes.
+//! Serves one runner until it finishes or a signal arrives.
 
 use std::io::{self, IsTerminal, Write};
 use std::num::NonZeroU16;
@@ -19,14 +19,14 @@ use super::settings;
 use crate::options::ConfigError;
 use crate::runner::args::from_matches;
 
-/// Why a worker has failed.
+/// Why a worker failed.
 #[derive(Debug, thiserror::Error)]
 enum WorkerCommandError {
     #[error(
-        "name a runner with --join; without it, a runner is expected at standard input, not a terminal: see `runner help worker`"
+        "expected a runner on standard input, not a terminal\nhelp: specify a runner with --join; see `runner help worker`"
     )]
     Terminal,
-    #[error("cannot find a home directory for the store: name one with --store")]
+    #[error("cannot find a home directory for the store\nhelp: specify a directory with --store")]
     NoStore,
     #[error("cannot start: {0}")]
     Start(#[from] io::Error),
@@ -75,7 +75,7 @@ impl WorkerCommand {
         Ok(RunnerAt::Address(Box::new(Joining {
             addresses: self.join.clone(),
             keys: secret.keys(self.join_id.as_deref().unwrap_or_default())?,
-            outwaits_other_runs: self.join_id.is_some(),
+            waits_for_own_run: self.join_id.is_some(),
             id: self.pilot.map(|number| number.to_string()),
             secret_file: self.join_secret_file.clone(),
             wait: Duration::from_secs(self.join_wait.into()),
@@ -95,7 +95,8 @@ impl WorkerCommand {
         let runner = self.runner(environment)?;
         let store = match &self.store {
             Some(store) => expanded(store).map(StoreAt::Named),
-            // Machines may share a home directory whose locks hold only within each.
+            // Use one store per host: machines may share a home directory on which locks do not
+            // work across hosts.
             None => {
                 let cache = environment.cache_directory.as_ref();
                 cache.map(|cache| StoreAt::Default(cache.join("worker").join(host_name())))

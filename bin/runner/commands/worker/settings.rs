@@ -1,4 +1,4 @@
-//! The settings of a worker: defaults < environment < `--set`.
+//! Loads a worker's settings. In increasing precedence: defaults, environment, `--set`.
 
 use flotilla_options::Declares;
 use flotilla_run::request::Environment;
@@ -9,7 +9,8 @@ use crate::options::{self, ConfigError, Section, SettingError, SettingKey};
 use crate::work::Work;
 
 const SECTIONS: &[Section] = &[Section::new("work", Work::OPTIONS)];
-/// The variables of that section. All others are for `runner` or `peerd`.
+/// The prefix of the `work` section's environment variables. All others belong to `runner` or
+/// `peerd`.
 const PREFIX: &str = "FLOTILLA_WORK__";
 
 #[derive(Default, Deserialize)]
@@ -18,7 +19,8 @@ struct Settings {
     work: Work,
 }
 
-/// Reads the settings, and warns about unknown variables. Each of `assignments` is `work.KEY=VALUE`.
+/// Reads the settings, and warns about unknown variables. Each of `assignments` is
+/// `work.KEY=VALUE`.
 ///
 /// # Errors
 /// A key is unknown, or a value is invalid.
@@ -29,13 +31,14 @@ pub(super) fn load(assignments: &[String], environment: &Environment) -> Result<
     for warning in warnings {
         notice!("runner worker: warning: {warning}");
     }
-    // Whoever starts a worker trusts the run, and containers often allow no confinement.
+    // Confinement is optional by default: whoever starts a worker trusts the run, and containers
+    // often do not support it.
     let mut layers = vec![layer("work.confine=off")?];
     layers.extend(variables);
     for assignment in assignments {
         layers.push(layer(assignment)?);
     }
-    Ok(options::lay::<Settings>(SECTIONS, layers)?.work)
+    Ok(options::merge_layers::<Settings>(SECTIONS, layers)?.work)
 }
 
 fn layer(assignment: &str) -> Result<Table, ConfigError> {

@@ -1,4 +1,4 @@
-# Runs one .wast file on wabt, and prints each of its commands as a line of TAP. Further arguments are flags for wabt.
+# Runs one .wast file on wabt, and prints each of its commands as a line of TAP. Remaining arguments are passed to wabt.
 file=$1
 shift
 wast2json "$@" "$file" -o test.json || { status=$?; echo "Bail out! wast2json cannot read the file"; exit $status; }
@@ -6,11 +6,11 @@ spectest-interp "$@" test.json >log
 status=$?
 cat log >&2
 
-# A subtest is named after its line of the source, which is more stable than the number of that line.
+# A subtest is named after the text of its source line, which is more stable than the line number.
 awk -v prefix="$file:" '
   FILENAME == ARGV[1] { sub(/^[ \t]+/, ""); gsub(/[\\#]/, "\\\\&"); source[FNR] = substr($0, 1, 200); next }
   FILENAME == ARGV[2] {
-    # As in the count of spectest-interp, calling into a module that did not load is no failure by itself.
+    # Like spectest-interp, do not count a call into a module that failed to load as a separate failure.
     if (index($0, prefix) == 1 && $0 !~ / passed:|: unknown invoke /) failure[substr($0, length(prefix) + 1) + 0] = substr($0, length(prefix) + 1)
     if (/^[0-9]+\/[0-9]+ tests passed/) { split($1, counts, "/"); has_ended = 1 }
     next

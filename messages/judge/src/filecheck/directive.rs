@@ -1,4 +1,4 @@
-//! The CHECK lines of a test, and the pieces of their patterns (filecheck 1.0.1 `parser.py` and `regex.py`).
+//! Parses a test's CHECK lines and their patterns (filecheck 1.0.1 `parser.py` and `regex.py`).
 
 use std::fmt;
 use std::sync::LazyLock;
@@ -25,7 +25,7 @@ pub(super) enum DirectiveKind {
     Not,
     /// `CHECK-DAG`: matches anywhere, in any order among adjacent ones.
     Dag,
-    /// `CHECK-LABEL`: divides the output before all other directives are matched.
+    /// `CHECK-LABEL`: splits the output into sections before any other directive is matched.
     Label,
 }
 
@@ -50,7 +50,7 @@ impl DirectiveKind {
 #[derive(Clone, Debug)]
 pub(super) struct Directive {
     pub(super) kind: DirectiveKind,
-    /// The line in the test, from 1.
+    /// The 1-based line number in the test.
     pub(super) line: usize,
     /// The text after the colon.
     pub(super) text: String,
@@ -74,7 +74,7 @@ impl fmt::Display for Directive {
     }
 }
 
-/// Why a CHECK line cannot be read.
+/// An error parsing a CHECK line.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SyntaxError {
     #[error("CHECK-COUNT of 0")]
@@ -83,9 +83,9 @@ pub(super) enum SyntaxError {
     Empty(String),
     #[error("{} has no {closing}", quoted(text))]
     Unclosed { text: String, closing: &'static str },
-    #[error("{} is no substitution that filecheck 1.0.1 knows", quoted(.0))]
+    #[error("{} is not a substitution that filecheck 1.0.1 supports", quoted(.0))]
     Substitution(String),
-    #[error("filecheck 1.0.1 does not know {0}")]
+    #[error("filecheck 1.0.1 does not support {0}")]
     PosixClass(String),
     #[error("{} is invalid or not supported", quoted(.0))]
     Unsupported(String),
@@ -111,7 +111,7 @@ pub(super) fn directives(test: &str) -> Result<Vec<Directive>, Failure> {
     Ok(found)
 }
 
-/// Whitespace as Python's `str.strip` knows it.
+/// Whether Python's `str.strip` treats this character as whitespace.
 fn is_space(char: char) -> bool {
     char.is_whitespace() || matches!(char, '\x1c'..='\x1f')
 }
@@ -162,7 +162,7 @@ pub(super) enum Piece {
     Capture {
         /// The name of the variable.
         name: Option<String>,
-        /// The values that it can capture.
+        /// The pattern that the captured text must match.
         regex: String,
         /// How the captured text is converted.
         value: ValueKind,
@@ -196,7 +196,7 @@ static VARIABLE: LazyLock<Regex> =
 static EXPRESSION: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\[\[#(\$?[a-zA-Z_][a-zA-Z0-9_]*)([a-z0-9 +\-()]*)\]\]$"));
 
-/// As in filecheck, the name of a number has at least two characters.
+/// As in filecheck, a numeric variable's name must have at least two characters.
 static NUMBER: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r"^\[\[#(?:%(?:\.([0-9]+))?([udxX])?,)?(?:(\$?[a-zA-Z_][a-zA-Z0-9_]+):\d*)?\]\]$",
@@ -211,7 +211,7 @@ static POSIX: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// The pieces of the text after the colon.
+/// Splits the text after the colon into pieces.
 fn pieces(text: &str) -> Result<Vec<Piece>, SyntaxError> {
     let unclosed = |text: &str, closing| SyntaxError::Unclosed {
         text: text.into(),
@@ -222,8 +222,9 @@ fn pieces(text: &str) -> Result<Vec<Piece>, SyntaxError> {
     while let Some(part) = parts.next() {
         let mut whole = part.to_owned();
         if part.starts_with("[[") {
-            // The regular expression of a capture may have sets of its own, as in `[[X:[a-z]]]`. So the block ends where as
-            // many brackets have closed as have opened. As in filecheck, an escaped `]` counts, but an escaped `[` does not.
+            // A capture's regex may contain character classes, as in `[[X:[a-z]]]`, so the block
+            // ends where the brackets balance. As in filecheck, an escaped `]` is counted, but an
+            // escaped `[` is not.
             let mut open = 2_i64;
             while open > 0 {
                 let part = parts.next().ok_or_else(|| unclosed(&whole, "]]"))?;
@@ -295,8 +296,8 @@ fn substitution(block: &str) -> Result<Piece, SyntaxError> {
     })
 }
 
-/// Translates POSIX classes, `[^...]` (which excludes newlines) and `\V` (a value of MLIR) into Python's regular
-/// expressions.
+/// Translates POSIX classes, `[^...]` (which excludes newlines) and `\V` (an MLIR value name) into
+/// Python's regular expression syntax.
 fn to_python_regex(regex: &str) -> Result<String, SyntaxError> {
     let mut out = regex.to_owned();
     while let Some((whole, [class])) = POSIX.captures(&out).map(|found| found.extract()) {
@@ -313,7 +314,8 @@ fn to_python_regex(regex: &str) -> Result<String, SyntaxError> {
         };
         out = out.replace(whole, set);
     }
-    // filecheck 1.0.1 intends to make this optional, but always does it.
+    // Exclude newlines from negated classes. filecheck 1.0.1 intends this to be optional, but
+    // always does it.
     let out = NEGATED_SET.replace_all(&out, r"$0\n");
     Ok(out.replace(r"\V", r"%([0-9]+|[A-Za-z_.$-][A-Za-z_.$0-9-]*)(#\d+)?"))
 }

@@ -1,9 +1,10 @@
-//! V8's suite `filecheck` (13.7 and later): judges the output by the CHECK lines of the test.
+//! The judge for V8's `filecheck` suite (13.7 and later), which matches the output against the
+//! test's CHECK lines.
 //!
-//! V8's `outproc/filecheck.py` pipes stdout into `python -m filecheck TEST`, which is the package of that name on PyPI,
-//! version 1.0.1. This module follows that package with its default options (`matcher.py`, `preprocess.py`, `finput.py`),
-//! also where it differs from LLVM's FileCheck. A test that ends there with one of Python's exceptions cannot be in V8's
-//! tree, so it may get another verdict here.
+//! V8's `outproc/filecheck.py` pipes stdout into `python -m filecheck TEST`, which is version 1.0.1
+//! of the PyPI package. This module follows that package with its default options (`matcher.py`,
+//! `preprocess.py`, `finput.py`), even where it differs from LLVM's FileCheck. A test that makes
+//! the package raise a Python exception cannot exist in V8's tree, so its verdict here may differ.
 //!
 //! Custom suites follow LLVM itself; see [`llvm`].
 
@@ -22,11 +23,11 @@ use self::directive::{Directive, DirectiveKind, Piece, SyntaxError, directives};
 use self::pattern::{Anchor, Budget, CheckError, Found, Pattern, Variables};
 use crate::text::quoted;
 
-/// The prefix of CHECK-NEXT's pattern: the rest of the current line, if there is one, and any start of the next.
+/// The prefix of a CHECK-NEXT pattern: an optional newline, then any prefix of the next line.
 const NEXT_LINE: &str = r"\n?[^\n]*";
 
-/// Why the output does not satisfy the test's CHECK lines, if it does not. Of an output that was cut, only the beginning
-/// counts.
+/// Returns the failure reason if the output does not satisfy the test's CHECK lines. If the output
+/// was truncated, only its beginning is checked.
 pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<String> {
     let failure = check(stdout, test, Budget::FULL).err()?;
     if stdout.cut() > 0
@@ -64,10 +65,10 @@ fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> 
     Matcher::new(&text, budget).run(&directives, stdout.cut() > 0)
 }
 
-/// Why a test fails, as text for users.
+/// The reason why a test fails. Its `Display` output is shown to users.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("the output is empty, which no CHECK line can hold for")]
+    #[error("the output is empty, so no CHECK line can match")]
     NoOutput,
     #[error("line {line} of the test is not UTF-8")]
     NotUtf8 { line: usize },
@@ -100,17 +101,17 @@ impl Failure {
     }
 }
 
-/// The state between two directives.
+/// The matching state that carries over from one directive to the next.
 struct Matcher<'t, 'd> {
     text: &'t str,
     /// The rest of the output up to the next label.
     rest: Span,
     /// The matches in `rest` of the current sequence of CHECK-DAGs.
-    holes: Holes,
-    /// The parts of the output after the labels not reached yet.
+    dag_matches: DagMatches,
+    /// The sections of the output after each label that has not been reached yet.
     labels: VecDeque<Span>,
     variables: Variables,
-    /// Pending CHECK-NOTs; the range that they exclude begins at `excluded_from`.
+    /// Pending CHECK-NOTs. They apply to the range that starts at `excluded_from`.
     excluded: Vec<&'d Directive>,
     excluded_from: usize,
     budget: Budget,
@@ -124,7 +125,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
                 start: 0,
                 end: Span::OPEN,
             },
-            holes: Holes::default(),
+            dag_matches: DagMatches::default(),
             labels: VecDeque::new(),
             variables: Variables::new(),
             excluded: Vec::new(),
@@ -133,15 +134,16 @@ impl<'t, 'd> Matcher<'t, 'd> {
         }
     }
 
-    /// Matches all directives. With `cut`, the text is only the beginning of the output.
+    /// Matches all directives. `cut` indicates that the output was truncated.
     fn run(mut self, directives: &'d [Directive], cut: bool) -> Result<(), Failure> {
         self.find_labels(directives)?;
         for directive in directives {
             self.apply(directive)?;
         }
-        // A CHECK-NOT that matches in the kept part is a certain failure, and is reported before a doubtful one.
+        // A CHECK-NOT that matches in the captured part is a definite failure, so report it before
+        // an inconclusive one.
         let undecided = self.undecided(directives);
-        // filecheck 1.0.1 leaves out the last character.
+        // filecheck 1.0.1 ignores the last character.
         let last = self.text.char_indices().next_back().map_or(0, |(at, _)| at);
         self.check_excluded(last)?;
         if cut && let Some(directive) = undecided {
@@ -150,7 +152,8 @@ impl<'t, 'd> Matcher<'t, 'd> {
         Ok(())
     }
 
-    /// Divides the output at all labels before any other directive is matched. Variables have no values yet.
+    /// Splits the output at the labels. This happens before any other directive is matched, so no
+    /// variables are set yet.
     fn find_labels(&mut self, directives: &[Directive]) -> Result<(), Failure> {
         for directive in directives
             .iter()
@@ -161,7 +164,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
             let Some(found) = self.search(directive, &pattern, within)? else {
                 return Err(self.missing(directive, within));
             };
-            // The label's match splits the last part in two.
+            // The label's match splits the last section in two.
             self.labels.back_mut().unwrap_or(&mut self.rest).end = found.range.start;
             self.labels.push_back(Span {
                 start: found.range.end,
@@ -172,10 +175,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     fn apply(&mut self, directive: &'d Directive) -> Result<(), Failure> {
-        // The CHECK-DAGs of a sequence all search from the same position. The first other directive ends the sequence, and
-        // continues after the last of its matches.
+        // Consecutive CHECK-DAGs all search from the same position. Any other directive ends the
+        // sequence, and resumes after the last of their matches.
         if directive.kind != DirectiveKind::Dag
-            && let Some(end) = std::mem::take(&mut self.holes).last_end()
+            && let Some(end) = std::mem::take(&mut self.dag_matches).last_end()
         {
             self.move_to(directive, end.max(self.rest.start))?;
         }
@@ -203,11 +206,11 @@ impl<'t, 'd> Matcher<'t, 'd> {
             DirectiveKind::Dag => self.dag(directive)?,
             DirectiveKind::Label => {
                 self.check_excluded(self.rest.end)?;
-                // There is one for each label: all of them were found.
+                // Every label was found up front, so the queue has an entry for this one.
                 self.rest = self.labels.pop_front().unwrap_or(self.rest);
             }
             DirectiveKind::Not => {
-                // The range that a CHECK-NOT excludes ends at the next match, so it is checked only then.
+                // A CHECK-NOT applies up to the next match, so defer it until that match is found.
                 if self.excluded.is_empty() {
                     self.excluded_from = self.rest.start;
                 }
@@ -215,8 +218,9 @@ impl<'t, 'd> Matcher<'t, 'd> {
                 return Ok(());
             }
         }
-        // As in filecheck, that range includes the match itself, unless the match is a CHECK-DAG's.
-        let until = match self.holes.first_start() {
+        // As in filecheck, pending CHECK-NOTs also apply to the text that this directive matched,
+        // unless it is a CHECK-DAG.
+        let until = match self.dag_matches.first_start() {
             Some(start) => start.min(self.rest.end),
             None => self.rest.start,
         };
@@ -288,12 +292,12 @@ impl<'t, 'd> Matcher<'t, 'd> {
         self.move_to(directive, self.rest.start + 1)
     }
 
-    /// Searches what the other CHECK-DAGs of the sequence have not matched.
+    /// Searches the text that the other CHECK-DAGs in the sequence have not matched.
     fn dag(&mut self, directive: &Directive) -> Result<(), Failure> {
         let pattern = self.compile(directive)?;
-        for gap in self.holes.gaps(self.rest) {
+        for gap in self.dag_matches.gaps(self.rest) {
             if let Some(found) = self.search(directive, &pattern, gap)? {
-                self.holes.add(Span {
+                self.dag_matches.add(Span {
                     start: found.range.start,
                     end: found.range.end,
                 });
@@ -303,7 +307,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
         Err(self.missing(directive, self.rest))
     }
 
-    /// Fails if a pending CHECK-NOT matches before `end`; none is pending afterwards.
+    /// Checks and clears the pending CHECK-NOTs. Fails if one matches before `end`.
     fn check_excluded(&mut self, end: usize) -> Result<(), Failure> {
         let within = Span {
             start: self.excluded_from,
@@ -323,9 +327,9 @@ impl<'t, 'd> Matcher<'t, 'd> {
         Ok(())
     }
 
-    /// A directive that holds so far, but might not if the output went on.
+    /// Returns a directive that is satisfied so far, but that more output could invalidate.
     fn undecided(&self, directives: &'d [Directive]) -> Option<&'d Directive> {
-        let reached = self.holes.last_end().unwrap_or(self.rest.start);
+        let reached = self.dag_matches.last_end().unwrap_or(self.rest.start);
         match self.excluded.first() {
             None if reached >= self.text.len() => directives.last(),
             first => first.copied(),
@@ -375,10 +379,10 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 }
 
-/// The minimum number of characters of a possible match, as in filecheck.
+/// The minimum pattern length, in characters, for suggesting a possible match, as in filecheck.
 const HINT_CHARS: usize = 5;
 
-/// The explanations of failures.
+/// Failure messages.
 impl Matcher<'_, '_> {
     fn missing(&self, directive: &Directive, within: Span) -> Failure {
         let wanted = quoted(&directive.text);
@@ -402,7 +406,7 @@ impl Matcher<'_, '_> {
         Failure::mismatch(directive, why + &self.hint(directive))
     }
 
-    /// The next line is not the wanted one.
+    /// Reports that the next line is not the expected one.
     fn not_next(&self, directive: &Directive) -> Failure {
         let at = self.rest.start;
         let next = at + usize::from(self.text[at..].starts_with('\n'));
@@ -414,12 +418,13 @@ impl Matcher<'_, '_> {
         Failure::mismatch(directive, why + &self.hint(directive))
     }
 
-    /// Names a possible match: the first place where a shortened form of the directive matches.
+    /// Suggests a possible match: the first place where a shortened form of the directive matches.
     fn hint(&self, directive: &Directive) -> String {
-        // A hint is worth a hundredth of what a verdict may cost.
+        // A hint is optional, so it may use at most 1% of the full budget.
         let mut budget = Budget(self.budget.0.min(Budget::FULL.0 / 100));
         let mut pieces = directive.pieces.clone();
-        // A text that is missing in one line may occur whole in another. Other directives have searched for it already.
+        // CHECK-NEXT and CHECK-SAME only searched one line, so the full pattern may match
+        // elsewhere. Other directives have already searched for it.
         if !matches!(directive.kind, DirectiveKind::Next | DirectiveKind::Same) {
             shorten(&mut pieces);
         }
@@ -441,7 +446,7 @@ impl Matcher<'_, '_> {
                     );
                 }
                 Err(CheckError::TooManySteps(_)) => break,
-                // A part of a pattern may be malformed although the whole is not.
+                // A truncated pattern may be malformed even though the full pattern is valid.
                 Ok(None) | Err(_) => shorten(&mut pieces),
             }
         }
@@ -449,7 +454,7 @@ impl Matcher<'_, '_> {
     }
 }
 
-/// Halves the last piece if it is a long text, and removes it otherwise.
+/// Halves the last piece if it is a long literal, and removes it otherwise.
 fn shorten(pieces: &mut Vec<Piece>) {
     if let Some(Piece::Literal(text)) = pieces.pop()
         && text.chars().count() > HINT_CHARS
@@ -459,7 +464,7 @@ fn shorten(pieces: &mut Vec<Piece>) {
     }
 }
 
-/// The approximate number of characters that pieces ask for.
+/// Estimates how many characters these pieces match.
 fn approximate_chars(pieces: &[Piece]) -> usize {
     let chars = |piece: &Piece| match piece {
         Piece::Literal(text) | Piece::Regex(text) | Piece::Capture { regex: text, .. } => {
@@ -470,7 +475,7 @@ fn approximate_chars(pieces: &[Piece]) -> usize {
     pieces.iter().map(chars).sum()
 }
 
-/// Newlines as in Python's text files: `\r\n` and `\r` become `\n`.
+/// Normalises newlines as Python's text mode does: `\r\n` and `\r` become `\n`.
 fn with_newlines(text: &str) -> Cow<'_, str> {
     if text.contains('\r') {
         Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))
@@ -491,15 +496,15 @@ impl Span {
     const OPEN: usize = usize::MAX;
 }
 
-/// The matches of CHECK-DAGs, sorted and with gaps between them.
+/// The ranges matched by CHECK-DAGs, sorted and disjoint.
 #[derive(Clone, Debug, Default)]
-struct Holes {
+struct DagMatches {
     spans: Vec<Span>,
 }
 
-impl Holes {
+impl DagMatches {
     fn add(&mut self, added: Span) {
-        // Merges it with the spans that it overlaps or touches.
+        // Merge the new span with any that it overlaps or touches.
         let first = self.spans.partition_point(|span| span.end < added.start);
         let after = self.spans.partition_point(|span| span.start <= added.end);
         let merged = self.spans[first..after]
@@ -531,7 +536,7 @@ impl Holes {
     }
 }
 
-/// The line of the output that contains this position, with its number from 1.
+/// Returns the 1-based number and the text of the line that contains this position.
 fn line_at(text: &str, at: usize) -> (usize, &str) {
     let at = at.min(text.len());
     let before = &text[..at];
@@ -542,7 +547,7 @@ fn line_at(text: &str, at: usize) -> (usize, &str) {
     (before.matches('\n').count() + 1, &text[start..end])
 }
 
-/// That line with its number, as text for users.
+/// Describes the line that contains this position, for a failure message.
 fn shown(text: &str, at: usize) -> String {
     let (number, line) = line_at(text, at);
     format!("line {number} of the output, {}", quoted(line))

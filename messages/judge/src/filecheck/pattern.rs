@@ -1,4 +1,5 @@
-//! From the pieces of a CHECK line and the values of variables to a search (filecheck 1.0.1 `compiler.py`).
+//! Compiles the pieces of a CHECK line into a regular expression, substituting variables (filecheck
+//! 1.0.1 `compiler.py`).
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -11,14 +12,14 @@ use super::directive::{Piece, ValueKind};
 use crate::python_regex::{PythonPattern, PythonPatternError, TooManySteps};
 use crate::text::{constant_regex, quoted};
 
-/// The maximum size of a regular expression in bytes. A variable can hold any part of the output and occur many
-/// times.
+/// The maximum size of a regular expression, in bytes. A limit is needed because a variable can
+/// hold any part of the output and be used many times.
 pub(super) const MAX_BYTES: usize = 1 << 20;
 
 /// What a space in the text of a CHECK line matches.
 const ANY_SPACE: &str = r"\s+";
 
-/// What filecheck takes for the start of a group.
+/// Matches what filecheck treats as the start of a group.
 static GROUP: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^\(|[^\\]\("));
 
 /// The values of variables, by name. Numbers are in decimal.
@@ -31,7 +32,7 @@ pub(super) enum CheckError {
     Unset(String),
     #[error("filecheck 1.0.1 cannot compute {}", quoted(.0))]
     Expression(String),
-    #[error("its regular expression has more than 1 MiB, which is not supported")]
+    #[error("its regular expression is larger than 1 MiB, which is not supported")]
     TooLarge,
     #[error("the regular expression {}: {source}", quoted(regex))]
     Regex {
@@ -40,7 +41,7 @@ pub(super) enum CheckError {
     },
     #[error("filecheck 1.0.1 miscounts the groups of its regular expression")]
     Miscounted,
-    #[error("it captures {}, which is no number", quoted(.0))]
+    #[error("it captures {}, which is not a number", quoted(.0))]
     NoNumber(String),
     #[error(transparent)]
     TooManySteps(#[from] TooManySteps),
@@ -50,27 +51,29 @@ pub(super) enum CheckError {
     Unsupported,
 }
 
-/// The work that is left for judging one output. One step is about the time to search one byte.
+/// The remaining work budget for judging one output. One step is roughly the time to search one
+/// byte.
 ///
-/// The budget ends a test with endless or countless CHECK lines. `fancy-regex` does not tell how often a
-/// search has backtracked, so each search begins with a low limit, and pays in advance for a higher one.
+/// The budget bounds the time spent on pathological or very numerous CHECK lines. `fancy-regex`
+/// does not report how many times a search backtracked, so each search starts with a low
+/// backtracking limit and is charged up front for each increase.
 #[derive(Clone, Copy)]
 pub(super) struct Budget(pub(super) usize);
 
 impl Budget {
-    /// A few seconds. V8's tests need less than a hundredth of it.
+    /// A few seconds of work. V8's tests need less than 1% of this.
     pub(super) const FULL: Self = Self(1_000_000_000);
-    /// The steps to compile any pattern, and those for each of its bytes.
+    /// The fixed cost of compiling a pattern, and the additional cost per byte.
     const COMPILING: usize = 50_000;
     const COMPILING_A_BYTE: usize = 100;
-    /// The steps to backtrack once.
+    /// The cost of backtracking once.
     const BACKTRACKING: usize = 50;
-    /// The steps to begin a search, which pay for its first backtracks.
+    /// The fixed cost of a search, which covers its free backtracks.
     const SEARCHING: usize = 1_000;
-    /// How often a search may backtrack before it has to pay for more.
+    /// How many times a search may backtrack before it is charged extra.
     const FREE_BACKTRACKS: usize = 100;
 
-    /// Pays for compiling a regular expression, and compiles it.
+    /// Compiles a regular expression, charging the cost to the budget.
     fn compile(&mut self, source: &str, backtracks: usize) -> Result<PythonPattern, CheckError> {
         self.spend(Self::COMPILING + source.len() * Self::COMPILING_A_BYTE)?;
         PythonPattern::with_limit(source, backtracks).map_err(|error| CheckError::Regex {
@@ -114,8 +117,8 @@ impl Pattern {
     ) -> Result<Self, CheckError> {
         let mut source = String::from(start);
         let mut captures: Vec<Capture> = Vec::new();
-        // filecheck counts `(?:` as a group, and `((` as only one. Its count decides what a variable holds, so this is
-        // the same count, and not the true one.
+        // filecheck counts `(?:` as a group, and `((` as only one. Its count determines what a
+        // variable captures, so reproduce the miscount.
         let count_groups = |regex| GROUP.find_iter(regex).count();
         let mut groups = 0;
         for piece in pieces {
@@ -142,7 +145,8 @@ impl Pattern {
                     groups += count_groups(regex) + 1;
                 }
                 Piece::Variable(name) => {
-                    // A variable that this very line captures has no value yet, and becomes a back reference.
+                    // A variable captured on this same line has no value yet, so it becomes a
+                    // backreference.
                     if let Some(capture) = captures.iter().find(|capture| capture.name == *name) {
                         source.push_str(&format!(r"\{}", capture.group));
                     } else {
@@ -166,8 +170,9 @@ impl Pattern {
         })
     }
 
-    /// The first match within this range of the text, which may extend beyond the end. The pattern sees what precedes
-    /// the range, but not what follows it, as with `pos` and `endpos` in Python.
+    /// Returns the first match within a range of `text`. The range may extend past the end. As with
+    /// Python's `pos` and `endpos`, the pattern can see what precedes the range but not what
+    /// follows it.
     pub(super) fn search<'t>(
         &self,
         text: &'t str,
@@ -240,7 +245,7 @@ pub(super) enum Anchor {
     Start,
 }
 
-/// Escapes a text, in which a run of spaces matches any whitespace.
+/// Escapes a literal, replacing each run of spaces with a pattern that matches any whitespace.
 fn with_any_space(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for (i, part) in text.split(' ').enumerate() {

@@ -1,4 +1,5 @@
-//! Whole tests against whole outputs. Each passes or fails as in filecheck 1.0.1 (tests/conformance/compare_filecheck.py).
+//! Whole tests against whole outputs. Each passes or fails as in filecheck 1.0.1
+//! (tests/conformance/compare_filecheck.py).
 
 use flotilla_messages::Captured;
 use proptest::prelude::*;
@@ -228,7 +229,7 @@ fn numbers_are_captured_and_written_in_decimal() {
     fails(
         "CHECK: [[#%.0u,NUM:]]\n",
         "1\n",
-        r#"CHECK in line 1 of the test cannot be checked: it captures "", which is no number"#,
+        r#"CHECK in line 1 of the test cannot be checked: it captures "", which is not a number"#,
     );
 }
 
@@ -256,7 +257,7 @@ fn regexes_are_those_of_python() {
     fails(
         "CHECK: [[X:[[:punct:]]]]\n",
         "a\n",
-        "line 1 of the test: filecheck 1.0.1 does not know [:punct:]",
+        "line 1 of the test: filecheck 1.0.1 does not support [:punct:]",
     );
 }
 
@@ -298,7 +299,7 @@ fn which_lines_are_directives() {
     fails(
         "// CHECK: [[9]]\n",
         "b\n",
-        r#"line 1 of the test: "[[9]]" is no substitution that filecheck 1.0.1 knows"#,
+        r#"line 1 of the test: "[[9]]" is not a substitution that filecheck 1.0.1 supports"#,
     );
 }
 
@@ -308,12 +309,12 @@ fn text_is_read_as_python_reads_it() {
     fails(
         "CHECK: a",
         "",
-        "the output is empty, which no CHECK line can hold for",
+        "the output is empty, so no CHECK line can match",
     );
     fails(
         "CHECK: a",
         "\r\n",
-        "the output is empty, which no CHECK line can hold for",
+        "the output is empty, so no CHECK line can match",
     );
     let broken = failure(&Captured::whole("a\n"), b"CHECK: a\n\xff");
     assert_eq!(broken.as_deref(), Some("line 2 of the test is not UTF-8"));
@@ -398,7 +399,7 @@ fn patterns_on_which_python_takes_for_ever_end() {
 fn large_patterns_are_refused() {
     let growing = format!("CHECK: [[X:.*]]\nCHECK: {}\n", "[[X]]".repeat(10));
     let why_not = why(&growing, &"a".repeat(1 << 18)).unwrap();
-    assert!(why_not.contains("more than 1 MiB, which is not supported"));
+    assert!(why_not.contains("larger than 1 MiB, which is not supported"));
     let nested = |depth| {
         format!(
             "CHECK: {{{{{}a{}}}}}\n",

@@ -1,4 +1,5 @@
-//! Checks reasons and identities against what real engines have printed. The test is `/r/test/a.js` in all fixtures.
+//! Checks reasons and identities against what real engines have printed. The test is `/r/test/a.js`
+//! in all fixtures.
 
 use flotilla_messages::{Exit, Failure, Likeness, TestCase};
 use serde::Deserialize;
@@ -63,7 +64,8 @@ fn check(text: &str) {
             wrong.push(format!("{name}: not {expected:?}:\n{first:?}\n{second:?}"));
         }
         for other in &fixtures.case {
-            // The same error from the same lines is one failure, whether or not a promise has carried it.
+            // The same error from the same lines is one failure, whether or not a promise has
+            // carried it.
             if other.name.replace("-in-promise", "") == name.replace("-in-promise", "") {
                 continue;
             }

@@ -1,4 +1,5 @@
-//! Each test compares the output of a new build, `/r/out/engine`, with that of an old one, `/old/engine.1`.
+//! Each test compares the output of a new build, `/r/out/engine`, with that of an old one,
+//! `/old/engine.1`.
 
 use std::path::Path;
 

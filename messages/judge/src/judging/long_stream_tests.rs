@@ -204,7 +204,8 @@ fn ended(code: i32, stdout: Captured, stderr: Captured) -> Output {
     }
 }
 
-/// Gives the text in pieces of these lengths, and then the rest. Returns what is kept of it: nothing.
+/// Gives the text in pieces of these lengths, and then the rest. Returns what is kept of it:
+/// nothing.
 fn pass(stream: &mut LongStream<'_>, text: &[u8], lengths: &[usize]) -> Captured {
     let mut rest = text;
     for length in lengths {
@@ -304,7 +305,7 @@ fn what_comes_after_any_length_counts() {
     );
     assert_eq!(
         why(&stdout_checks("", "(?s)START.*done"), b"", text.as_bytes()).unwrap(),
-        r#"stdout contains a long text, which "(?s)START.*done" forbids"#
+        r#"stdout contains a long string, which "(?s)START.*done" forbids"#
     );
     assert_eq!(
         why(&stdout_checks("checks undone", ""), b"", text.as_bytes()).unwrap(),
@@ -358,7 +359,8 @@ fn a_long_output_equals_its_expected_file() {
     }
 }
 
-/// What cannot be judged within bounds fails, also where a failure is wanted, and the reason names the option.
+/// What cannot be judged within bounds fails, also where a failure is wanted, and the reason names
+/// the option.
 #[test]
 fn output_that_cannot_be_judged_fails_with_a_reason() {
     let text = ["é".repeat(MANY).as_str(), "\nError\n"]

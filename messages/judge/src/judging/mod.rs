@@ -1,4 +1,5 @@
-//! From an output to a judgement: what all judges do, and the choice between them.
+//! Turns a test's output into a judgement: applies the rules common to all judges, then dispatches
+//! to the specific one.
 
 use flotilla_messages::judge::{
     Checks, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
@@ -15,10 +16,10 @@ use crate::test262::HostPatterns;
 use crate::text::quoted;
 use crate::{crash, exception, filecheck, grokdump, node, template, test262};
 
-/// Judges a test by all that it prints, even if only a part of that is kept.
+/// Judges a test by its complete output, even if only part of it is captured.
 ///
-/// A stream that is kept in full is judged at the end. A longer one must be given to [`LongStream::read`] while it goes
-/// by.
+/// A fully captured stream is judged after the process exits. A longer stream must be fed to
+/// [`LongStream::read`] as it arrives.
 pub struct Judging<'a> {
     judge: &'a Judge,
     expected: &'a [u8],
@@ -27,24 +28,26 @@ pub struct Judging<'a> {
     pub stdout: LongStream<'a>,
     /// Standard error.
     pub stderr: LongStream<'a>,
-    /// The results below the test, once it is judged, if its judge knows any. They belong into its output.
+    /// The subtest results, if the judge supports them. Set by judging; the caller should move them
+    /// into the test's output.
     pub subtests: Option<Box<Subtests>>,
 }
 
-/// A stream that may be too long to be kept.
+/// Incremental state for a stream that may be too long to capture in full.
 pub struct LongStream<'a> {
     judge: &'a Judge,
     expected: &'a [u8],
     stream: Stream,
     watcher: Option<Box<Watcher<'a>>>,
-    /// The records of subtests that have gone by.
+    /// The subtest records read so far.
     records: Option<Box<Records>>,
 }
 
 impl LongStream<'_> {
-    /// Takes the next bytes of a stream of which only a part is kept. All of its bytes must be given, from the first.
+    /// Feeds the next bytes of a stream that is being truncated. The caller must pass every byte,
+    /// starting from the first.
     pub fn read(&mut self, bytes: &[u8]) {
-        /// The size of the pieces of which the watcher makes copies.
+        /// The chunk size, which bounds the copies that the watcher makes.
         const PIECE: usize = 64 << 10;
         let new = || Box::new(Watcher::new(self.judge, self.expected, self.stream));
         let watcher = self.watcher.get_or_insert_with(new);
@@ -59,9 +62,11 @@ impl LongStream<'_> {
 }
 
 impl<'a> Judging<'a> {
-    /// Prepares for a run of a test. `expected` has the bytes of the expected file, for judges that compare.
+    /// Prepares to judge a test. `expected` is the contents of the expected file, if the judge uses
+    /// one.
     pub fn new(judge: &'a Judge, expected: Option<&'a [u8]>) -> Self {
-        // A missing expected file is detected before the test starts.
+        // A missing expected file is detected before the test starts, so `None` is not an error
+        // here.
         let expected = expected.unwrap_or_default();
         let long = |stream| LongStream {
             judge,
@@ -81,7 +86,7 @@ impl<'a> Judging<'a> {
         }
     }
 
-    /// Judges a run that has ended. `None` if the test must run again ([`Judge::Allocations`]).
+    /// Judges a finished run. Returns `None` if the test must run again ([`Judge::Allocations`]).
     pub fn judge(&mut self, output: &Output, regexes: &RegexCache) -> Option<Judgement> {
         let watched =
             |stream: &mut LongStream<'_>| stream.watcher.take().map(|watcher| watcher.finish());
@@ -92,14 +97,15 @@ impl<'a> Judging<'a> {
             return self.allocations.next(output, hash);
         }
         let judgement = self.judge_streams(output, &stdout, &stderr, regexes);
-        // An output that cannot be judged fails even a test that must fail.
+        // Output that cannot be judged is a failure, even for a negative test.
         let judgement =
             judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string()));
         let judgement = self.with_alternatives(output, judgement, regexes);
         Some(self.with_subtests(output, judgement))
     }
 
-    /// Returns the judgement by the first set of checks that accepts an output, or else `first`.
+    /// If `first` is a failure, returns the judgement of the first alternative set of checks that
+    /// accepts the output. Otherwise returns `first`.
     fn with_alternatives(
         &self,
         output: &Output,
@@ -130,7 +136,7 @@ impl<'a> Judging<'a> {
         first
     }
 
-    /// Returns the judgement of a file by its subtests, if the judge knows any.
+    /// Combines the process's judgement with the subtest results, if the judge supports subtests.
     fn with_subtests(&mut self, output: &Output, of_process: Judgement) -> Judgement {
         let Some(expected) = self.judge.subtests() else {
             return of_process;
@@ -153,17 +159,14 @@ impl<'a> Judging<'a> {
         stderr: &Printed<'t>,
         regexes: &RegexCache,
     ) -> Result<Judgement, TooLong> {
-        // The order matters. A crash or a timeout stands whatever was printed, and even in a test that must fail. A test
-        // that skips itself has not printed what it should, so it is not asked for that.
+        // The order matters. A crash or timeout takes precedence over any output, even for a
+        // negative test. A skipped test has not printed its expected output, so detect skips before
+        // comparing.
         if crash::is_crash(self.judge, output, [stdout, stderr]) {
-            let why = match output.exit {
-                exit @ Exit::Code(0..) => format!("ended with {exit}"),
-                exit => format!("ended by {exit}"),
-            };
-            return Ok(because(Outcome::Crash, why));
+            return Ok(because(Outcome::Crash, output.exit.description()));
         }
         if output.timed_out {
-            return Ok(because(Outcome::Timeout, "exceeded the time limit"));
+            return Ok(because(Outcome::Timeout, "timed out"));
         }
         let skip_reason = match self.judge {
             Judge::Checks(checks) => checks::skip_reason(output, stdout, stderr, checks, regexes)?,
@@ -196,28 +199,29 @@ pub(super) fn because(outcome: Outcome, why: impl Into<String>) -> Judgement {
     }
 }
 
-/// If the test must fail, returns the explanation for the case that it does not.
+/// If the test must fail, returns the reason to report when it passes instead.
 fn must_fail(judge: &Judge) -> Option<&'static str> {
     match judge {
         Judge::Exception { negative: true, .. } | Judge::Phrases { negative: true, .. } => {
             Some("it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)")
         }
         Judge::Node(NodeJudge { negative: true, .. }) => {
-            Some("ended with exit code 0, but must fail (a known issue, or --expect-fail)")
+            Some("exited with code 0, but must fail (a known issue, or --expect-fail)")
         }
         _ => None,
     }
 }
 
-/// Judges one output. `expected` has the bytes of the expected file, for judges that compare.
+/// Judges a fully captured output. `expected` is the contents of the expected file, if the judge
+/// uses one.
 pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgement {
-    // Predictable builds would need a second output to compare with.
+    // `Judge::Allocations` needs a second output to compare with, so a single one passes.
     Judging::new(judge, expected)
         .judge(output, &RegexCache::default())
         .unwrap_or(PASS)
 }
 
-/// Removes what was printed for the judge alone from an output that has been judged.
+/// Strips the markers and records that were printed only for the judge. Call this after judging.
 pub fn remove_reports(judge: &Judge, output: &mut Output) {
     if let Judge::Subtests(_) = judge {
         subtests::remove_records(&mut output.stdout);
@@ -236,7 +240,7 @@ pub fn remove_reports(judge: &Judge, output: &mut Output) {
     }
 }
 
-/// Why the output is wrong, if it is. For some judges, that is what a test must achieve.
+/// Returns the failure reason, if any. The caller inverts the result for negative tests.
 fn failure<'t>(
     judge: &Judge,
     expected: &[u8],
@@ -325,12 +329,12 @@ fn failure<'t>(
             )
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),
-        // These are judged afterwards: by the subtests, and with the outputs of other runs.
+        // These are judged separately: by their subtests, or against the output of other runs.
         Judge::Subtests(_) | Judge::Allocations { .. } => Ok(None),
     }
 }
 
-/// How the first stream that is not as expected differs, if one does.
+/// Describes the difference in the first stream that does not match its expected output.
 fn golden_failure<'t>(
     checks: &Checks,
     expected: &[u8],
@@ -347,7 +351,8 @@ fn golden_failure<'t>(
     Ok(None)
 }
 
-/// The result of judging the lines of a stream; `None` if the judge does not look at them or they are right.
+/// Judges a stream line by line. Returns `None` if the lines are correct or the judge does not
+/// check them.
 fn judge_lines(
     judge: &Judge,
     expected: &[u8],
@@ -361,7 +366,7 @@ fn judge_lines(
     }
 }
 
-/// Why stdout lacks a required text or has a forbidden one (V8 5.4 `test/promises-aplus/testcfg.py`).
+/// Checks stdout for required and forbidden strings (V8 5.4 `test/promises-aplus/testcfg.py`).
 fn phrase_failure(
     exit: Exit,
     stdout: &Printed<'_>,
@@ -372,21 +377,21 @@ fn phrase_failure(
         return Ok(Some(why));
     }
     for phrase in required {
-        if !stdout.says(phrase)? {
+        if !stdout.contains(phrase)? {
             return Ok(Some(format!("the output lacks {}", quoted(phrase))));
         }
     }
     for phrase in forbidden {
-        if stdout.says(phrase)? {
+        if stdout.contains(phrase)? {
             return Ok(Some(format!("the output says {}", quoted(phrase))));
         }
     }
     Ok(None)
 }
 
-/// A description of this exit, unless it is code 0.
+/// Describes how the process exited, unless it succeeded.
 pub(super) fn exit_failure(exit: Exit) -> Option<String> {
-    (!exit.success()).then(|| format!("ended with {exit}"))
+    (!exit.success()).then(|| exit.description())
 }
 
 #[cfg(test)]

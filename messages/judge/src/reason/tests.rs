@@ -1,4 +1,5 @@
-//! The outputs are shortened samples in the formats of the real programs. Some were written by hand.
+//! The outputs are shortened samples in the formats of the real programs. Some were written by
+//! hand.
 
 use flotilla_messages::{Arg, Captured, Exit, Stacks};
 use proptest::prelude::*;
@@ -20,7 +21,7 @@ impl Failed {
         Self {
             case: TestCase::for_tests("a"),
             output: Output::for_tests(printed, Exit::Code(1)),
-            why: "ended with exit code 1".into(),
+            why: "exited with code 1".into(),
             source: "",
             expected: "",
             root: "/r",
@@ -42,7 +43,7 @@ impl Failed {
     fn crashed(printed: &str) -> Self {
         let mut failed = Self::new(printed);
         failed.output.exit = Exit::Signal(11);
-        failed.why = "ended by signal 11 (SIGSEGV)".into();
+        failed.why = "killed by signal 11 (SIGSEGV)".into();
         failed
     }
 
@@ -118,8 +119,8 @@ fn an_assertion_of_javascript_has_the_line_of_the_test_and_not_of_the_harness() 
              at anonymous (file:///r/test/a.js:9:5)\n    at /r/test/a.js:5:1\n",
             "test/a.js:5: Error: see /r/test/a.js:1",
         ),
-        ("all is well\n", "ended with exit code 1"),
-        ("#1 check (first)\n", "ended with exit code 1"),
+        ("all is well\n", "exited with code 1"),
+        ("#1 check (first)\n", "exited with code 1"),
     ]);
 }
 
@@ -138,7 +139,7 @@ fn the_reason_is_the_error_that_ended_the_test_and_not_one_that_it_caught() {
         )]);
     }
     let caught = "TypeError: caught\n    at f (lib.js:2:9)\n";
-    assert_reasons(&[(&format!("{caught}the sum is 5\n"), "ended with exit code 1")]);
+    assert_reasons(&[(&format!("{caught}the sum is 5\n"), "exited with code 1")]);
 
     let mut failed = Failed::new("/r/test/a.js:7: RangeError: fatal\nf();\n^\n");
     failed.output.stderr = Captured::whole(caught);
@@ -250,7 +251,7 @@ fn a_crash_is_named_after_its_top_frames() {
     for text in [gdb, lldb] {
         assert_eq!(
             debugged(text),
-            "t.c:3: ended by signal 11 (SIGSEGV) in store, called by main"
+            "t.c:3: killed by signal 11 (SIGSEGV) in store, called by main"
         );
     }
     let library = Failed::crashed(
@@ -259,7 +260,7 @@ fn a_crash_is_named_after_its_top_frames() {
     );
     assert_eq!(
         library.reason(),
-        "ended by signal 11 (SIGSEGV) in v8::internal::Heap::Sweep"
+        "killed by signal 11 (SIGSEGV) in v8::internal::Heap::Sweep"
     );
     assert!(has_native_stack(&library.output));
     let v8 = Failed::crashed(
@@ -267,14 +268,14 @@ fn a_crash_is_named_after_its_top_frames() {
          d8(+0x2eb2c) [0x55dce44b9b2c]\n    d8(V8_Dcheck(char const*, int, char const*)+0x2d) [0x557cdeb6a560]\n    \
          d8(main+0x155) [0x55dce44b9cea]\n",
     );
-    assert_eq!(v8.reason(), "ended by signal 11 (SIGSEGV) in main");
+    assert_eq!(v8.reason(), "killed by signal 11 (SIGSEGV) in main");
     assert!(has_native_stack(&v8.output));
     let node = Failed::crashed(
         "  0: 0x1b <null>\n 1: 0xb9 node::Abort() [node]\n 2: 0xc4 node::fs::Read(int) [node]\n",
     );
     assert_eq!(
         node.reason(),
-        "ended by signal 11 (SIGSEGV) in node::fs::Read"
+        "killed by signal 11 (SIGSEGV) in node::fs::Read"
     );
     assert!(!has_native_stack(
         &Failed::crashed("Received signal 11\n [0x55]\n").output

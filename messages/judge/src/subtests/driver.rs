@@ -1,4 +1,5 @@
-//! Finds out what a runtime lacks from the output of a one-line test that ran through the driver of WPT.
+//! Diagnoses what a runtime is missing, from the output of a one-line smoke test run through the
+//! WPT driver.
 
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{Exit, Output, Subtest, SubtestStatus};
@@ -6,7 +7,7 @@ use memchr::memmem;
 
 use super::records::{BEGIN, Records};
 
-/// Why no test of WPT can pass on a runtime, with what to add to its host.
+/// Why no WPT test can pass on a runtime. The messages explain what to add to its host file.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DriverError {
     /// The records went to the wrong stream.
@@ -18,7 +19,7 @@ pub enum DriverError {
     /// The runtime exited with 0 or hung, and no record arrived.
     #[error(
         "nothing was printed with print() or console.log()\nhelp: in [wpt] of the host file, check `args`, or add a function that prints \
-         a line at once: functions = '{{ write: (line) => ... }}'"
+         a line unbuffered: functions = '{{ write: (line) => ... }}'"
     )]
     PrintsNothing,
     /// The harness never completed.
@@ -27,24 +28,25 @@ pub enum DriverError {
          the process, and read a file as a Uint8Array: functions = '{{ loop: () => ..., exit: (code) => ..., read: (path) => ... }}'"
     )]
     NoEventLoop,
-    /// The harness completed, and the process stayed.
+    /// The harness completed, but the process did not exit.
     #[error(
         "the runtime does not exit after the test\nhelp: in [wpt] of the host file, add a function that ends the process: \
          functions = '{{ exit: (code) => ... }}'"
     )]
     DoesNotExit,
-    /// The runtime failed, with what it printed on standard error.
-    #[error("the runtime ended with {0}\n{1}")]
+    /// The runtime failed, with this exit status and error output.
+    #[error("the runtime {}\n{}", .0.verb_phrase(), .1)]
     Exit(Exit, String),
     /// The harness or the test failed with this message.
-    #[error("a test of one line fails: {0}")]
+    #[error("a one-line test failed: {0}")]
     Fails(String),
 }
 
-/// Checks the output of the smoke test. Returns why tests that fetch files are skipped, if they are.
+/// Checks the output of the smoke test. Returns the reason why tests that fetch files will be
+/// skipped, if any.
 ///
 /// # Errors
-/// The test has not passed.
+/// Fails if the smoke test did not pass.
 pub fn check_driver(output: &Output) -> Result<Option<String>, DriverError> {
     let mut records = Records::default();
     records.read(output.stdout.parts().0);

@@ -1,4 +1,4 @@
-//! Judges a file by its subtests: each must end as the lists of known failures say.
+//! Judges a file by its subtests, comparing each result with the lists of known failures.
 
 use std::collections::HashMap;
 
@@ -18,18 +18,20 @@ mod records;
 mod tap;
 mod unexpected;
 
-/// How testharness.js begins its message about a rejected promise.
+/// The prefix of testharness.js's message for an unhandled rejection.
 const REJECTION: &str = "Unhandled rejection";
 
-/// Returns the judgement of a file, and its results. `of_process` is the judgement without regard to the subtests.
+/// Returns a file's judgement and subtest results. `of_process` is the judgement of the process,
+/// ignoring subtests.
 pub(super) fn judge(
     mut records: Records,
     expected: &SubtestExpectation,
     exit: Exit,
     of_process: Judgement,
 ) -> (Judgement, Option<Subtests>) {
-    let is_exit_right = records.finish(exit);
-    // The further checks of a custom suite are about the file as a whole, as the harness is.
+    let is_exit_consistent = records.finish(exit);
+    // A custom suite's other checks apply to the whole file, so report them as the harness's
+    // result.
     let of_process = match of_process.outcome {
         Outcome::Fail => {
             records.harness = Some((SubtestStatus::Error, of_process.why.unwrap_or_default()));
@@ -42,7 +44,7 @@ pub(super) fn judge(
         _ => of_process,
     };
     let process = of_process.outcome;
-    if records.is_overfull {
+    if records.exceeds_limits {
         let why = "the file has more subtests than can be kept";
         return (because(Outcome::Fail, why), None);
     }
@@ -50,7 +52,7 @@ pub(super) fn judge(
         let why = "the output has a damaged record of a subtest";
         return (because(Outcome::Fail, why), None);
     }
-    // A skip excuses what has not finished, but nothing that has failed before or has gone.
+    // A skip discards unfinished subtests, but does not hide earlier failures or missing subtests.
     let skipped = match process {
         Outcome::Pass => records.skipped.take(),
         _ => None,
@@ -59,7 +61,7 @@ pub(super) fn judge(
     if skipped.is_some() {
         records.subtests.retain(|subtest| !subtest.is_unfinished());
     } else if process == Outcome::Pass {
-        harness = conclude_harness(&mut records, exit, is_exit_right);
+        harness = conclude_harness(&mut records, exit, is_exit_consistent);
     }
     let mut subtests = Subtests {
         results: records.subtests,
@@ -88,22 +90,33 @@ pub(super) fn judge(
     (judgement, Some(subtests))
 }
 
-/// Completes the errors of a process that has ended by itself. Returns the result of its harness, unless the errors say it all.
-fn conclude_harness(records: &mut Records, exit: Exit, is_exit_right: bool) -> Option<Subtest> {
+/// Finalises the errors of a process that exited without crashing or timing out. Returns the
+/// harness's result, unless the errors already cover it.
+fn conclude_harness(
+    records: &mut Records,
+    exit: Exit,
+    is_exit_consistent: bool,
+) -> Option<Subtest> {
     let (status, message) = records.harness.take().unwrap_or_else(|| {
-        let message = format!("the runtime ended with {exit} before the harness completed");
+        let message = format!(
+            "the runtime {} before the harness completed",
+            exit.verb_phrase()
+        );
         (SubtestStatus::Incomplete, message)
     });
     match status {
-        // The harness has handled the errors by failing the only subtest of the file.
+        // If the harness passed, it has already attributed these errors to the file's only subtest,
+        // so do not report them twice.
         SubtestStatus::Pass => records.errors.clear(),
-        // The driver has recorded the reason of the rejection, which this repeats in other words.
+        // The driver already recorded the rejection reason, so this message is redundant.
         SubtestStatus::Error if message.starts_with(REJECTION) && !records.errors.is_empty() => {}
         SubtestStatus::Error => records.add_error(message.clone()),
         _ => {}
     }
     if status != SubtestStatus::Incomplete {
-        if !is_exit_right {
+        if !is_exit_consistent {
+            // This message becomes the name of a result in users' expectation lists, so its
+            // wording must stay stable.
             records.add_error(format!("the runtime ended with {exit} after the tests"));
         }
         if !records.errors.is_empty() {
@@ -116,7 +129,7 @@ fn conclude_harness(records: &mut Records, exit: Exit, is_exit_right: bool) -> O
     Some(Subtest::new(None, status, message))
 }
 
-/// Marks the results that the rules do not allow, and notes the rules that lack their subtests.
+/// Marks the results that the rules do not allow, and records the rules that matched no subtest.
 fn compare(subtests: &mut Subtests, rules: &[SubtestRule]) {
     let mut by_name: HashMap<Option<&str>, usize> = HashMap::new();
     let mut patterns: Vec<usize> = Vec::new();
@@ -162,11 +175,11 @@ fn explanation(subtests: &Subtests) -> Option<String> {
     })
 }
 
-/// Adds to the judgement of a crash or a timeout how far the file has got.
+/// Appends the subtest that the file had reached to the reason for a crash or timeout.
 fn with_progress(mut judgement: Judgement, subtests: &Subtests) -> Judgement {
     let mut named = subtests.named();
     let running = named.find(|subtest| subtest.status == SubtestStatus::Timeout);
-    let place = if running.is_some() { "in" } else { "after" };
+    let place = if running.is_some() { "in" } else { "following" };
     if let Some(why) = &mut judgement.why
         && let Some(subtest) = running.or_else(|| subtests.named().last())
     {
@@ -182,7 +195,8 @@ mod tests {
 
     use super::*;
 
-    /// Judges records such as `a:FAIL`, where `:PASS` is the harness, and `!:text` an error. Each rule has the form `a*b:FAIL,PASS`.
+    /// Judges records such as `a:FAIL`, where `:PASS` is the harness, and `!:text` an error. Each
+    /// rule has the form `a*b:FAIL,PASS`.
     fn judged(records: &str, rules: &[&str], expected: Outcome, timed_out: bool) -> String {
         let mut stdout = "Flotilla:Subtests:@\n".to_owned();
         let mut count = 0;
@@ -279,7 +293,7 @@ mod tests {
     #[test]
     fn a_known_timeout_hides_no_subtest_that_fails_before_it() {
         let timed_out = |records, expected| judged(records, &[], expected, true);
-        let late = "TIMEOUT exceeded the time limit after the subtest \"a\"";
+        let late = "TIMEOUT timed out following the subtest \"a\"";
         assert_eq!(timed_out("a:FAIL", Outcome::Pass), late);
         assert_eq!(timed_out("a:PASS", Outcome::Timeout), late);
         assert_eq!(timed_out("a:FAIL", Outcome::Timeout), "FAIL \"a\" is FAIL");

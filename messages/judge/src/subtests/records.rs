@@ -1,8 +1,9 @@
-//! Collects the subtests in the output of a test, within limits: from [TAP](super::tap), or from the records that
-//! conf/hosts/wpt.js prints.
+//! Collects subtest results from a test's output, subject to size limits. The input is either
+//! [TAP](super::tap) or the records that the driver, conf/hosts/wpt.js, prints.
 //!
-//! The first line of that driver is [`BEGIN`] and a random mark, which the test cannot know. Each record is that mark and
-//! fields with tabs between them, up to the end of a line. Texts are in [quotes](flotilla_messages::name::quote).
+//! The driver's first line is [`BEGIN`] followed by a random marker that the test cannot know. Each
+//! record consists of that marker and tab-separated fields, up to the end of the line. Strings are
+//! [quoted](flotilla_messages::name::quote).
 //!
 //! | fields | meaning |
 //! |---|---|
@@ -21,17 +22,18 @@ use memchr::memmem;
 
 use super::tap::TapReader;
 
-/// What comes before the mark in the first line of the driver.
+/// The prefix of the marker in the driver's first line.
 pub(super) const BEGIN: &[u8] = b"Flotilla:Subtests:";
-/// The most bytes of a line that are held. The driver shortens its texts so that a record is far smaller.
+/// The maximum number of bytes buffered per line. The driver truncates its strings, so a record is
+/// much smaller.
 const MAX_LINE: usize = 1 << 20;
-/// The most subtests of one file.
+/// The maximum number of subtests per file.
 const MAX_SUBTESTS: usize = 250_000;
-/// The most bytes in the names of all subtests of one file.
+/// The maximum total size of a file's subtest names, in bytes.
 const MAX_NAME_BYTES: usize = 16 << 20;
-/// The most bytes in their messages. Further subtests lose theirs.
+/// The maximum total size of a file's subtest messages, in bytes. Later messages are dropped.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
-/// The most uncaught errors with different causes.
+/// The maximum number of distinct uncaught errors.
 const MAX_ERRORS: usize = 100;
 /// How runtimes describe a rejected promise on standard error, in lower case.
 const REJECTIONS: [&str; 3] = [
@@ -39,32 +41,34 @@ const REJECTIONS: [&str; 3] = [
     "unhandled promise",
     "uncaught (in promise)",
 ];
-/// What comes before a port of the server. Any other number may be equal to a port by chance.
+/// The prefixes that identify a number as a server port. Any other number could equal a port by
+/// chance.
 const BEFORE_PORT: [&str; 4] = ["localhost:", "127.0.0.1:", "localhost%3A", "127.0.0.1%3A"];
 
-/// The records of one process. All results count as expected so far.
+/// The records from one process, before they are compared with expectations.
 #[derive(Debug, Default)]
 pub struct Records {
     /// The subtests, in the order of their creation.
     pub subtests: Vec<Subtest>,
     /// The status and the message of the harness, if it has completed.
     pub harness: Option<(SubtestStatus, String)>,
-    /// The errors outside of all subtests, one for each cause.
+    /// The errors outside any subtest, deduplicated by cause.
     pub errors: Vec<Subtest>,
     /// Whether a record could not be read, so that results may be missing.
     pub is_damaged: bool,
-    /// Why the driver has given up on the test, if it has.
+    /// The reason why the driver skipped the test, if it did.
     pub skipped: Option<String>,
-    /// Whether there were more subtests than can be kept.
-    pub is_overfull: bool,
-    /// Whether the driver could not listen for rejected promises.
+    /// Whether the subtests exceeded a size limit.
+    pub exceeds_limits: bool,
+    /// Whether stderr must be searched for rejected promises, because the driver could not listen
+    /// for them.
     checks_stderr: bool,
-    /// The mark; empty before the driver's first line.
+    /// The random marker. Empty until the driver's first line is read.
     pub(super) mark: Vec<u8>,
     /// The server's ports in this run, each with its usual number.
     ports: Vec<(String, String)>,
-    /// The end of the line that has not ended yet.
-    begun: Vec<u8>,
+    /// The incomplete line buffered so far.
+    pending: Vec<u8>,
     /// The state of the reader, if the output is TAP.
     tap: Option<TapReader>,
     name_bytes: usize,
@@ -84,24 +88,24 @@ impl Records {
         }
     }
 
-    /// Takes the next bytes of standard output.
+    /// Processes the next bytes of stdout.
     pub fn read(&mut self, bytes: &[u8]) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            // Of a long line, only the beginning matters to TAP. A record of the driver is at the end.
+            // For a long line, TAP only needs the beginning, whereas a driver record is at the end.
             if self.tap.is_some() {
-                self.begun.truncate(MAX_LINE);
-            } else if self.begun.len() > 2 * MAX_LINE {
-                self.begun.drain(..self.begun.len() - MAX_LINE);
+                self.pending.truncate(MAX_LINE);
+            } else if self.pending.len() > 2 * MAX_LINE {
+                self.pending.drain(..self.pending.len() - MAX_LINE);
             }
-            self.begun.extend_from_slice(piece);
+            self.pending.extend_from_slice(piece);
             if piece.ends_with(b"\n") {
-                let line = std::mem::take(&mut self.begun);
+                let line = std::mem::take(&mut self.pending);
                 self.read_line(line.trim_ascii_end());
             }
         }
     }
 
-    /// Looks for the runtime's own message about a rejected promise, if the driver has asked for that.
+    /// Searches stderr for the runtime's unhandled rejection message, if the driver requested that.
     pub fn read_stderr(&mut self, stderr: &Captured) {
         let Some((status @ SubtestStatus::Pass, message)) = &mut self.harness else {
             return;
@@ -117,17 +121,18 @@ impl Records {
         }
     }
 
-    /// Completes the results after the process has ended. Returns whether `exit` is right for them.
+    /// Finalises the results after the process exits. Returns whether `exit` is consistent with
+    /// them.
     pub fn finish(&mut self, exit: Exit) -> bool {
-        let mut is_exit_right = exit.success();
+        let mut is_exit_consistent = exit.success();
         if self.tap.is_some() {
             self.read(b"\n");
         }
         if let Some(tap) = self.tap.take() {
-            is_exit_right = tap.finish(self, exit);
+            is_exit_consistent = tap.finish(self, exit);
         }
         self.number_duplicates();
-        is_exit_right
+        is_exit_consistent
     }
 
     fn read_line(&mut self, line: &[u8]) {
@@ -140,12 +145,13 @@ impl Records {
             && self.harness.is_none()
         {
             let fields = String::from_utf8_lossy(&line[at + self.mark.len()..]);
-            // Another thread may have printed into the middle of the record. Its subtest must not vanish unnoticed.
+            // Another thread may have printed in the middle of the record. Flag that, so the
+            // subtest is not silently lost.
             self.is_damaged |= self.read_record(&fields).is_none();
         }
     }
 
-    /// Returns `None` if the fields are malformed.
+    /// Applies one record. Returns `None` if its fields are malformed.
     fn read_record(&mut self, fields: &str) -> Option<()> {
         match fields.split('\t').collect::<Vec<_>>()[..] {
             ["", "port", actual, usual] if self.ports.len() < Service::MAX_PORTS => {
@@ -176,7 +182,8 @@ impl Records {
         Some(())
     }
 
-    /// Returns the text of a field with the server's usual ports, so that names are the same in each run.
+    /// Unquotes a field and replaces the server's actual ports with the usual ones, so that names
+    /// are stable across runs.
     fn text(&self, field: &str) -> Option<String> {
         let (mut text, _) = unquote(field)?.ok()?;
         if self.ports.is_empty() {
@@ -196,18 +203,18 @@ impl Records {
         Some(text)
     }
 
-    /// Adds an error outside of all subtests, unless there is one with the same cause.
+    /// Adds an error outside any subtest, unless one with the same cause exists.
     pub(super) fn add_error(&mut self, message: String) {
         let error = Subtest::harness_error(message);
-        self.is_overfull |= self.errors.len() >= MAX_ERRORS;
-        if !self.is_overfull && self.errors.iter().all(|known| known.name != error.name) {
+        self.exceeds_limits |= self.errors.len() >= MAX_ERRORS;
+        if !self.exceeds_limits && self.errors.iter().all(|known| known.name != error.name) {
             self.errors.push(error);
         }
     }
 
     /// Adds a subtest, unless there are too many.
     pub(super) fn add(&mut self, status: SubtestStatus, name: String, message: String) {
-        self.is_overfull |= self.subtests.len() >= MAX_SUBTESTS;
+        self.exceeds_limits |= self.subtests.len() >= MAX_SUBTESTS;
         if self.reserve_name(name.len()) {
             self.subtests
                 .push(Subtest::new(Some(name), status, String::new()));
@@ -215,11 +222,11 @@ impl Records {
         }
     }
 
-    /// Counts further bytes of names. Returns whether there is room for them.
+    /// Reserves space for additional name bytes. Returns false if that exceeds the limit.
     pub(super) fn reserve_name(&mut self, bytes: usize) -> bool {
         self.name_bytes += bytes;
-        self.is_overfull |= self.name_bytes > MAX_NAME_BYTES;
-        !self.is_overfull
+        self.exceeds_limits |= self.name_bytes > MAX_NAME_BYTES;
+        !self.exceeds_limits
     }
 
     /// Appends to the message of the last subtest, if there is room.
@@ -232,7 +239,7 @@ impl Records {
         }
     }
 
-    /// Numbers the duplicates of each name, so that a list can tell them apart: `name (2)`.
+    /// Numbers duplicate names, as in `name (2)`, so that expectations can distinguish them.
     fn number_duplicates(&mut self) {
         let mut taken = HashSet::new();
         let mut latest: HashMap<String, u32> = HashMap::new();
@@ -251,20 +258,20 @@ impl Records {
     }
 }
 
-/// Returns the mark of the driver's first line.
+/// Extracts the marker from the driver's first line.
 fn mark_in(line: &[u8]) -> Option<&[u8]> {
     let at = memmem::find(line, BEGIN)?;
     Some(&line[at + BEGIN.len()..]).filter(|mark| !mark.is_empty())
 }
 
-/// Removes the records from an output, since they are not the test's own words.
+/// Removes the driver's records from stdout, leaving only what the test printed.
 pub fn remove(stdout: &mut Captured) {
     let (head, tail) = stdout.parts();
     let mut lines = head.split(|byte| *byte == b'\n');
     let Some(mark) = lines.find_map(|line| mark_in(line.trim_ascii_end())) else {
         return;
     };
-    let own_words = |part: &[u8]| {
+    let without_records = |part: &[u8]| {
         let mut kept = Vec::new();
         for line in part.split_inclusive(|byte| *byte == b'\n') {
             let before = memmem::find(line, mark).map_or(line, |at| &line[..at]);
@@ -272,7 +279,7 @@ pub fn remove(stdout: &mut Captured) {
         }
         kept
     };
-    let [head, tail] = [head, tail].map(own_words);
+    let [head, tail] = [head, tail].map(without_records);
     *stdout = Captured {
         total: stdout.cut() + (head.len() + tail.len()) as u64,
         tail: tail.len(),

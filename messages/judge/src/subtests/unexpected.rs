@@ -6,21 +6,22 @@ use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{SourceLine, SubtestStatus, Subtests, TestCase};
 
-/// An unexpected result, or a listed subtest that is missing. Formats as one line: `"a name" is FAIL: a message`.
+/// An unexpected result, or a listed subtest that is missing. Formats as one line:
+/// `"a name" is FAIL: a message`.
 #[derive(Debug)]
 pub struct UnexpectedSubtest<'a> {
-    /// The name as lists have it, or the word for the harness.
+    /// The name as written in expectation lists, or the keyword for the harness.
     pub label: String,
-    /// `None` if the subtest is missing.
+    /// The subtest's status, or `None` if it is missing.
     pub status: Option<SubtestStatus>,
-    /// What went wrong, as the test has printed it; may be empty.
+    /// The failure message that the test printed. May be empty.
     pub message: &'a str,
     /// The line of the test's file, if it is known.
     pub line: Option<usize>,
 }
 
 impl UnexpectedSubtest<'_> {
-    /// Returns the word for its result, such as `FAIL`.
+    /// Returns the status as shown in reports, such as `FAIL`.
     pub fn verdict(&self) -> &'static str {
         match self.status {
             Some(SubtestStatus::Pass) => "XPASS",
@@ -29,7 +30,7 @@ impl UnexpectedSubtest<'_> {
         }
     }
 
-    /// Returns where it has failed in the file of its test, if that is known.
+    /// Returns the location of the failure in the test file, if known.
     pub fn place(&self, case: &TestCase) -> Option<SourceLine> {
         Some(SourceLine {
             file: case.source_file()?.to_owned(),
@@ -59,11 +60,11 @@ impl fmt::Display for UnexpectedSubtest<'_> {
     }
 }
 
-/// Returns the unexpected results of a file. Failures come first, and among them those of the harness, since they may explain
-/// the others.
+/// Returns a file's unexpected results. Failures come first, starting with the harness's, which may
+/// explain the others.
 pub fn unexpected_subtests(subtests: &Subtests) -> Vec<UnexpectedSubtest<'_>> {
     let mut results = Vec::from_iter(subtests.unexpected());
-    results.sort_by_key(|result| (!result.status.is_failure(), !result.is_of_harness()));
+    results.sort_by_key(|result| (!result.status.is_failure(), !result.is_harness_result()));
     let mut all = Vec::new();
     for result in results {
         all.push(UnexpectedSubtest {
@@ -74,7 +75,7 @@ pub fn unexpected_subtests(subtests: &Subtests) -> Vec<UnexpectedSubtest<'_>> {
             status: Some(result.status),
             message: match result.status {
                 SubtestStatus::Pass => "passes, but is listed as a failure",
-                _ => without_wrapping(&result.message),
+                _ => unwrap_rejection_message(&result.message),
             },
             line: result.line,
         });
@@ -90,8 +91,8 @@ pub fn unexpected_subtests(subtests: &Subtests) -> Vec<UnexpectedSubtest<'_>> {
     all
 }
 
-/// Returns the error that a message of testharness.js is about, if a promise was rejected with one.
-fn without_wrapping(message: &str) -> &str {
+/// Extracts the underlying error from testharness.js's message for a rejected promise.
+fn unwrap_rejection_message(message: &str) -> &str {
     let error = message.strip_prefix("promise_test: Unhandled rejection with value: object \"");
     error
         .and_then(|error| error.strip_suffix('"'))

@@ -1,4 +1,4 @@
-//! Describes the processes of a command that hangs, from `/proc`.
+//! Describes the processes of a hung command, using `/proc`.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::process::{Hang, HungProcess, HungThread};
 pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
     let mut found = Vec::new();
     add_with_children(leader, 0, &mut found);
-    // A process whose parent has ended is still in the group.
+    // Also scan the process group, to find processes whose parent has exited.
     let all = procfs::processes().into_iter().flatten();
     for member in all.filter(|pid| procfs::is_in_group(*pid, leader)) {
         add_with_children(member, 0, &mut found);
@@ -26,7 +26,7 @@ fn add_with_children(pid: Pid, depth: usize, found: &mut Vec<HungProcess>) {
     if found.len() >= Hang::MAX_PROCESSES || found.iter().any(|known| known.pid == number) {
         return;
     }
-    // A process that has just ended has no directory.
+    // A process that has just exited has no directory, and is skipped.
     let dirs = fs::read_dir(format!("/proc/{pid}/task"))
         .into_iter()
         .flatten();
@@ -46,7 +46,7 @@ fn add_with_children(pid: Pid, depth: usize, found: &mut Vec<HungProcess>) {
     }
 }
 
-/// Reads a thread's directory in /proc; `None` if the thread has ended.
+/// Reads a thread's directory in /proc. Returns `None` if the thread has exited.
 fn thread(dir: &Path) -> Option<HungThread> {
     let status = fs::read(dir.join("status")).ok()?;
     let status = String::from_utf8_lossy(&status);

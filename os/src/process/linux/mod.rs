@@ -1,4 +1,5 @@
-//! What makes the control of processes exact and cheap on Linux: pidfds, `/proc`, a subreaper and abstract sockets.
+//! The Linux backend, which makes process control precise and cheap with pidfds, `/proc`, a
+//! subreaper and abstract sockets.
 
 mod hang;
 mod orphans;
@@ -23,27 +24,29 @@ pub const HAS_FORK_SERVER: bool = true;
 /// Whether the memory use of a process can be read while it runs.
 pub(super) const HAS_METER: bool = true;
 
-/// The reaper's name for `ps` and `killall`. It differs from the runner's name: otherwise `killall` would kill both.
+/// The reaper's name for `ps` and `killall`. It differs from the runner's name: otherwise `killall`
+/// would kill both.
 const NAME: &std::ffi::CStr = c"flotilla-reaper";
 
 /// How long the reaper keeps trying if processes do not die.
-const BOUND: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The pauses before the passes in a row that must find nothing. One pass is not enough: a process in the middle of an
-/// exec has no environment for a moment.
-const CLEAN: [Duration; 3] = [
+/// The delay before each of the consecutive scans that must find nothing. One scan is not enough,
+/// because a process in the middle of an exec briefly has no environment, and would be missed.
+const CLEAN_SCAN_DELAYS: [Duration; 3] = [
     Duration::ZERO,
     Duration::from_millis(5),
     Duration::from_millis(20),
 ];
 
-/// Returns a watch by pidfds; `None` if the kernel, or a sandbox around this process, does not support them.
+/// Returns a pidfd-based watch, or `None` if the kernel or an enclosing sandbox does not support
+/// pidfds.
 pub(super) fn end_watch() -> Option<Box<dyn EndWatch>> {
     pidfd_open(getpid(), PidfdFlags::empty()).ok()?;
     Some(Box::new(Pidfd(None)))
 }
 
-/// A watch of one child at a time, by its pidfd.
+/// Watches one child at a time through its pidfd.
 struct Pidfd(Option<OwnedFd>);
 
 impl EndWatch for Pidfd {
@@ -65,7 +68,7 @@ impl EndWatch for Pidfd {
     }
 }
 
-/// Guards nothing: the reaper finds the processes of a run by itself.
+/// A no-op on Linux, where the reaper finds a run's processes by itself.
 pub(super) struct GroupGuard;
 
 impl GroupGuard {
@@ -76,7 +79,7 @@ impl GroupGuard {
     pub(super) fn watch(&self, _group: Option<Pid>) {}
 }
 
-/// Gives this process the name of a reaper.
+/// Sets this process's name to the reaper's.
 pub(super) fn name_reaper() {
     let _ = rustix::thread::set_name(NAME);
 }
@@ -88,8 +91,8 @@ pub(super) fn end_all(run: &RunId) -> bool {
     let begun = Instant::now();
     let marked = |pid| matches!(procfs::mark(pid, &needle), Mark::Of(_));
     let mut clean = 0;
-    while let Some(pause) = CLEAN.get(clean) {
-        if begun.elapsed() > BOUND {
+    while let Some(pause) = CLEAN_SCAN_DELAYS.get(clean) {
+        if begun.elapsed() > KILL_TIMEOUT {
             return false;
         }
         thread::sleep(*pause);
@@ -107,11 +110,11 @@ pub(super) fn end_all(run: &RunId) -> bool {
     true
 }
 
-/// The name of an abstract socket. Like a port, it belongs to the network namespace, is shared by all users, and is free
-/// again when its process dies.
+/// A lock held by binding an abstract socket. Like a port, its name belongs to the network
+/// namespace, is shared by all users, and is released when its process dies.
 pub(super) type NamedLock = UnixDatagram;
 
-/// Takes the lock with this name; `None` if somebody has it.
+/// Takes the lock with this name. Returns `None` if it is already held.
 pub(super) fn try_lock(name: &str) -> io::Result<Option<NamedLock>> {
     match UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(format!("flotilla/{name}"))?) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(None),
@@ -119,7 +122,7 @@ pub(super) fn try_lock(name: &str) -> io::Result<Option<NamedLock>> {
     }
 }
 
-/// Returns how the user can find out who has the lock with this name.
+/// Returns a hint that tells the user how to find out who holds the lock with this name.
 pub(super) fn lock_hint(name: &str) -> String {
     format!("`ss -xap` shows @flotilla/{name}")
 }

@@ -1,9 +1,10 @@
-//! Ends grandchildren that outlive their test, while the runner lives.
+//! Kills grandchildren that outlive their test, for as long as the runner is alive.
 //!
-//! A test's process group dies with its leader; a grandchild that left the group (`setsid`) does not. The runner is a
-//! *child subreaper*: the kernel makes it the parent of such orphans and lists them as children of its main thread. (A
-//! test's leader is listed under the thread that spawned it.) After each test, one read of that list shows whether
-//! there are any. Orphans whose [marker](crate::process::marker) names a lease that is over are killed and reaped.
+//! A test's process group dies with its leader; a grandchild that left the group (`setsid`) does
+//! not. The runner is a *child subreaper*: the kernel makes it the parent of such orphans and lists
+//! them as children of its main thread. (A test's leader is listed under the thread that spawned
+//! it.) After each test, one read of that list shows whether there are any. Orphans whose
+//! [marker](crate::process::marker) names a lease that is over are killed and reaped.
 //!
 //! While orphans are being watched, the main thread must not spawn processes, except those that are
 //! [spared](Orphans::spare).
@@ -29,20 +30,21 @@ use crate::linux::procfs::pids;
 use crate::process::marker::{Mark, RunId};
 use crate::process::reaper::ReaperGuard;
 
-/// How long a process may outlive its test without being reported: a pipeline does not end all at once.
-const ENDING: Duration = Duration::from_millis(100);
-/// The time between two looks at a process in the middle of an exec.
-const EXEC: Duration = Duration::from_millis(1);
-/// How long an exec may take: on a busy machine, the program has to be read first.
+/// How long a process may outlive its test without being reported, since a pipeline's processes do
+/// not exit simultaneously.
+const EXIT_GRACE: Duration = Duration::from_millis(100);
+/// The polling interval for a process in the middle of an exec.
+const EXEC_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// How long an exec may take. On a busy machine, loading the program can be slow.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long one scan continues while orphans start more orphans.
+/// How long to keep scanning while orphans spawn more orphans.
 const SCAN_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the last scan continues.
+/// How long the final scan keeps trying.
 const LAST_SCAN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for a killed process before scanning again.
-const DYING: Duration = Duration::from_millis(50);
+const KILL_WAIT: Duration = Duration::from_millis(50);
 
-/// The orphans of one run, and the means to end them.
+/// Tracks and kills the orphans of one run.
 #[derive(Debug)]
 pub struct Orphans {
     needle: Vec<u8>,
@@ -50,8 +52,9 @@ pub struct Orphans {
     children: File,
     /// Children that do not belong to the run.
     spared: Vec<Pid>,
-    /// Whether all orphans certainly belong to the run, marked or not. True if this process had no children before,
-    /// whose descendants could be among the orphans, and is not the init process, which inherits every orphan.
+    /// Whether every orphan, marked or not, certainly belongs to the run. This requires that this
+    /// process had no earlier children, whose descendants could be among the orphans, and is not
+    /// the init process, which inherits every orphan.
     all_ours: bool,
     settled: Mutex<Settled>,
 }
@@ -85,7 +88,8 @@ impl Orphans {
         })
     }
 
-    /// Spares orphans without the run's marker: launchers may leave processes that must go on, such as ssh's ControlMaster.
+    /// Spares orphans without the run's marker, because launchers may leave processes that must
+    /// keep running, such as ssh's ControlMaster.
     pub fn spare_unmarked(&mut self) {
         self.all_ours = false;
     }
@@ -96,8 +100,9 @@ impl Orphans {
             .extend(Pid::from_raw(reaper.pid().cast_signed()));
     }
 
-    /// Returns the processes of a lease that go on although its test has ended. Those that end within 100 ms do not
-    /// count. Costs one system call when there are none. Call it before the test's group is killed.
+    /// Returns a lease's processes that are still running after its test exited, ignoring those
+    /// that exit within 100 ms. Costs one system call when there are none. Must be called before
+    /// the test's group is killed.
     pub fn left_by(&self, lease: LeaseId) -> Vec<LeftBehind> {
         let is_spared = |pid: &Pid| self.spared.contains(pid);
         let mut small = [0; 256];
@@ -106,33 +111,36 @@ impl Orphans {
             return Vec::new();
         }
         let all = list(&self.children).unwrap_or_default();
-        let known = Instant::now() + EXEC_TIMEOUT;
+        let exec_deadline = Instant::now() + EXEC_TIMEOUT;
         let of_lease =
-            |pid: &Pid| !is_spared(pid) && self.mark_until(*pid, known) == Mark::Of(lease);
+            |pid: &Pid| !is_spared(pid) && self.mark_until(*pid, exec_deadline) == Mark::Of(lease);
         let left: Vec<Pid> = pids(&all).filter(of_lease).take(MAX_LEFT_BEHIND).collect();
-        let until = Instant::now() + ENDING;
+        let until = Instant::now() + EXIT_GRACE;
         left.into_iter()
-            .filter(|pid| !ends_until(*pid, until))
+            .filter(|pid| !exits_by(*pid, until))
             .filter_map(left_behind)
             .collect()
     }
 
-    /// Looks for the run in a process's environment. If the process is in the middle of an exec, looks again until this
-    /// time.
+    /// Looks for the run's marker in a process's environment, retrying up to `until` while the
+    /// process is in the middle of an exec.
     fn mark_until(&self, pid: Pid, until: Instant) -> Mark {
         loop {
             let mark = procfs::mark(pid, &self.needle);
             let now = Instant::now();
-            if mark != Mark::Unknown || now >= until || ends_until(pid, now + EXEC.min(until - now))
+            if mark != Mark::Unknown
+                || now >= until
+                || exits_by(pid, now + EXEC_POLL_INTERVAL.min(until - now))
             {
                 return mark;
             }
         }
     }
 
-    /// Reaps the orphans that have ended, as init would: a test that waits for the end of one takes a zombie for alive.
+    /// Reaps exited orphans, as init would. Otherwise a test that waits for one to exit would
+    /// mistake the zombie for a live process.
     pub fn reap_ended(&self) {
-        // If another thread is scanning, it does the same.
+        // If another thread is scanning, it reaps them, so there is no need to wait for the lock.
         let Ok(mut settled) = self.settled.try_lock() else {
             return;
         };
@@ -146,12 +154,12 @@ impl Orphans {
         }
     }
 
-    /// Ends the orphans of leases that are over. Costs one system call when there are none.
+    /// Kills the orphans of finished leases. Costs one system call when there are none.
     pub fn test_ended(&self, lease: LeaseId, is_over: &dyn Fn(LeaseId) -> bool) {
         let mut settled = match self.settled.try_lock() {
             Ok(settled) => settled,
             Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-            // Another thread is scanning right now. What its scan misses, the next one finds.
+            // Another thread is scanning. Anything that it misses is found by the next scan.
             Err(TryLockError::WouldBlock) => return,
         };
         let mut small = [0; 256];
@@ -178,8 +186,8 @@ impl Orphans {
         }
     }
 
-    /// Ends all orphans. Must be called after the run, when none of its leases is running. Returns whether nothing is
-    /// left; takes up to three seconds if something is.
+    /// Kills all orphans. Must be called after the run, when none of its leases is running. Returns
+    /// whether all are gone, trying for up to three seconds.
     pub fn end_all(&self) -> bool {
         let _settled = crate::lock(&self.settled);
         let until = Instant::now() + LAST_SCAN_TIMEOUT;
@@ -195,7 +203,7 @@ impl Orphans {
         false
     }
 
-    /// Goes through the list once. `is_over` is `None` when all leases are over.
+    /// Scans the list of children once. `is_over` is `None` when all leases have finished.
     fn scan(&self, is_over: Option<&dyn Fn(LeaseId) -> bool>) -> io::Result<Scan> {
         let left = list(&self.children)?;
         let mut scan = Scan {
@@ -203,7 +211,7 @@ impl Orphans {
             ..Scan::default()
         };
         for pid in pids(&scan.left).filter(|pid| !self.spared.contains(pid)) {
-            // Nothing else reaps the main thread's children, so the number still belongs to this process.
+            // Nothing else reaps the main thread's children, so the PID cannot have been reused.
             if reap(pid) {
                 scan.reaped = true;
                 continue;
@@ -225,14 +233,14 @@ impl Orphans {
             let _ = kill_process(pid, Signal::KILL);
         }
         if scan.reaped || scan.unsure {
-            // Such a list must not be remembered as settled.
+            // This list is stale or uncertain, so it must not be cached as settled.
             scan.left.clear();
         }
         Ok(scan)
     }
 }
 
-/// Describes a process that goes on. `None` if it has just ended.
+/// Describes a leftover process. Returns `None` if it has just exited.
 fn left_behind(pid: Pid) -> Option<LeftBehind> {
     let name = fs::read(format!("/proc/{pid}/comm")).ok()?;
     let name = untrusted_text(name.trim_ascii_end(), NAME);
@@ -252,11 +260,11 @@ struct Scan {
     unsure: bool,
 }
 
-/// Waits a short time for killed processes to end, and reaps them.
+/// Waits briefly for killed processes to exit, and reaps them.
 fn await_end(killed: &[Pid]) {
-    let until = Instant::now() + DYING;
+    let until = Instant::now() + KILL_WAIT;
     for &pid in killed {
-        ends_until(pid, until);
+        exits_by(pid, until);
         reap(pid);
     }
     if killed.is_empty() {
@@ -264,8 +272,9 @@ fn await_end(killed: &[Pid]) {
     }
 }
 
-/// Waits for the end of a process, at most until this time. Returns whether it has ended; true if that is not known.
-fn ends_until(pid: Pid, until: Instant) -> bool {
+/// Waits up to `until` for a process to exit. Returns whether it has, or true if that cannot be
+/// determined.
+fn exits_by(pid: Pid, until: Instant) -> bool {
     let Ok(held) = pidfd_open(pid, PidfdFlags::empty()) else {
         return true;
     };

@@ -9,8 +9,8 @@ use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_s
 
 use crate::process::marker::{self, Mark};
 
-/// Looks for the run with this needle in a process's environment. A process whose environment may not be read is
-/// foreign; one that no longer has an environment is unknown.
+/// Searches a process's environment for `needle`, the run's marker prefix. Returns `Foreign` if
+/// reading the environment is not permitted, and `Unknown` if the process no longer has one.
 pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
     match read_environment(pid) {
         Ok(block) if block.is_empty() && has_empty_environment(pid) => Mark::Foreign,
@@ -20,21 +20,21 @@ pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
     }
 }
 
-/// Reads the whole environment of a process. Returns nothing if the process executes another program
-/// or ends meanwhile.
+/// Reads a process's whole environment. The result is empty if the process execs or exits during
+/// the read.
 fn read_environment(pid: Pid) -> io::Result<Vec<u8>> {
     let mut environ = File::open(format!("/proc/{pid}/environ"))?;
     let mut block = Vec::new();
     environ.read_to_end(&mut block)?;
-    // The file belongs to the program that ran when it was opened, and is empty once that is gone.
-    // Such an early end looks like the true one, so only a second look tells that a part is missing.
+    // The file is tied to the program that was running when it was opened, and reads as empty once
+    // that is gone. Such a premature EOF looks like a real one, so read again to detect it.
     if environ.read_at(&mut [0], 0)? == 0 {
         block.clear();
     }
     Ok(block)
 }
 
-/// The content of /proc/PID/stat; empty if the process has ended.
+/// The content of /proc/PID/stat; empty if the process has exited.
 struct Stat(Vec<u8>);
 
 impl Stat {
@@ -42,22 +42,24 @@ impl Stat {
         Self(fs::read(format!("/proc/{pid}/stat")).unwrap_or_default())
     }
 
-    /// Returns a field by its number in proc_pid_stat(5), from 3 on. Field 2, the name, may have blanks and brackets.
+    /// Returns a field by its number in proc_pid_stat(5), which must be at least 3. Field 2, the
+    /// name, may contain spaces and parentheses.
     fn field(&self, number: usize) -> Option<&[u8]> {
         let after_name = self.0.rsplit(|byte| *byte == b')').next()?;
         after_name.split(|byte| *byte == b' ').nth(number - 2)
     }
 }
 
-/// Whether a process runs a program that was started without any variable. In the middle of an exec, the environment
-/// seems empty too, but the program has no code yet (proc_pid_stat(5): endcode, env_start and env_end).
+/// Whether a process was started with an empty environment. The environment also appears empty in
+/// the middle of an exec, but then the program has no code yet (proc_pid_stat(5): endcode,
+/// env_start and env_end).
 fn has_empty_environment(pid: Pid) -> bool {
     let stat = Stat::read(pid);
     stat.field(27).is_some_and(|end| end != b"0") && stat.field(50) == stat.field(51)
 }
 
-/// Whether a process is in the group of `leader`. getpgid(2) will not do for any process: it answers 0 for the kernel's
-/// threads, which rustix takes for impossible.
+/// Whether a process is in the group of `leader`. getpgid(2) cannot be used on arbitrary processes:
+/// it returns 0 for kernel threads, which rustix assumes to be impossible.
 pub(crate) fn is_in_group(pid: Pid, leader: Pid) -> bool {
     // Field 5 is the group.
     Stat::read(pid).field(5) == Some(leader.to_string().as_bytes())
@@ -69,8 +71,8 @@ pub(crate) fn processes() -> io::Result<impl Iterator<Item = Pid>> {
     Ok(entries.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?)))
 }
 
-/// Sends SIGKILL if `still` holds for the process after a pidfd was opened: before that, its number may have been
-/// reused.
+/// Sends SIGKILL if `still` holds for the process once a pidfd is open. The recheck is needed
+/// because the PID may have been reused before then.
 pub(crate) fn kill(pid: Pid, still: impl Fn(Pid) -> bool) {
     match pidfd_open(pid, PidfdFlags::empty()) {
         Ok(held) if still(pid) => {

@@ -1,4 +1,5 @@
-//! The control of processes where Linux's means are missing: on macOS and on Windows.
+//! The fallback backend for process control on macOS and Windows, which lack the Linux-specific
+//! APIs.
 
 #[cfg(unix)]
 mod unix;
@@ -15,11 +16,12 @@ use super::RunId;
 use super::reaper::ReaperGuard;
 use crate::files::open_lock_file;
 
-/// Whether the built-in shell can be a [fork server](super::ForkServer): not where it cannot count its threads.
+/// Whether the built-in shell can be a [fork server](super::ForkServer). False here, because the
+/// shell cannot verify that it is single-threaded, which forking requires.
 pub const HAS_FORK_SERVER: bool = false;
 
-/// The orphans of a run, of which none are known. On Windows, no process can leave its test's job. On macOS, a process
-/// that leaves its test's group cannot be found.
+/// A stub that tracks no orphans. On Windows, no process can leave its test's job. On macOS, a
+/// process that leaves its test's group cannot be found.
 #[derive(Debug)]
 pub struct Orphans;
 
@@ -49,10 +51,10 @@ impl Orphans {
     }
 }
 
-/// A locked file. It is free again when its process dies.
+/// A locked file. The lock is released when its process dies.
 pub(super) type NamedLock = File;
 
-/// Takes the lock with this name; `None` if somebody has it.
+/// Takes the lock with this name. Returns `None` if it is already held.
 pub(super) fn try_lock(name: &str) -> io::Result<Option<NamedLock>> {
     let file = open_lock_file(&lock_path(name))?;
     match file.try_lock() {
@@ -62,7 +64,7 @@ pub(super) fn try_lock(name: &str) -> io::Result<Option<NamedLock>> {
     }
 }
 
-/// Returns how the user can find out who has the lock with this name.
+/// Returns a hint that tells the user how to find out who holds the lock with this name.
 pub(super) fn lock_hint(name: &str) -> String {
     format!("it has {} open", lock_path(name).display())
 }
@@ -71,14 +73,15 @@ fn lock_path(name: &str) -> PathBuf {
     std::env::temp_dir().join(format!("flotilla-{name}.lock"))
 }
 
-/// Removes a directory that tests wrote to, also if they took permissions away.
+/// Removes a directory that tests wrote to, even if they removed permissions.
 pub(super) fn remove_tree(dir: &Path) -> io::Result<()> {
     if fs::remove_dir_all(dir).is_ok() {
         return Ok(());
     }
     #[cfg(unix)]
     restore_permissions(dir)?;
-    // On Windows, a process that was just killed or a virus scanner may have a file open for a moment.
+    // On Windows, a process that was just killed or a virus scanner may briefly have a file open,
+    // so wait before retrying.
     #[cfg(windows)]
     std::thread::sleep(std::time::Duration::from_millis(200));
     fs::remove_dir_all(dir)

@@ -1,4 +1,4 @@
-//! What any Unix can do in the place of Linux's means.
+//! Generic Unix replacements for the Linux-specific APIs.
 
 use std::fs::{self, Permissions};
 use std::io::{self, Write};
@@ -22,9 +22,9 @@ pub(crate) fn end_watch() -> Option<Box<dyn EndWatch>> {
 
 /// Kills the process group of a worker if this process is killed.
 ///
-/// The guard is a shell that reads the number of each new group from a pipe, and an empty line when the group has
-/// ended. The pipe ends when this process does. macOS cannot create a pipe and hide it from children in one step, so the
-/// guards of a pool are started before its first test.
+/// The guard is a shell that reads each new group ID from a pipe, and an empty line once the group
+/// has exited. The pipe closes when this process exits. macOS cannot atomically create a
+/// close-on-exec pipe, so a pool's guards are started before its first test.
 pub(crate) struct GroupGuard(Child);
 
 impl GroupGuard {
@@ -36,7 +36,7 @@ impl GroupGuard {
             .args(["-c", Self::SCRIPT, "flotilla-guard"])
             .env_clear()
             .current_dir("/")
-            // Signals for the runner's group must not end its guards.
+            // Signals sent to the runner's group must not kill its guards.
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
@@ -45,7 +45,7 @@ impl GroupGuard {
         Ok(Self(shell))
     }
 
-    /// Tells the guard which group runs now.
+    /// Tells the guard which group is currently running.
     pub(crate) fn watch(&self, group: Option<Pid>) {
         let line = group.map_or("\n".into(), |group| format!("{group}\n"));
         if let Some(mut pipe) = self.0.stdin.as_ref()
@@ -58,7 +58,8 @@ impl GroupGuard {
 
 impl Drop for GroupGuard {
     fn drop(&mut self) {
-        // Another process may hold a copy of the pipe, so that the shell would not end by itself.
+        // Another process may hold a copy of the pipe, in which case the shell would not exit by
+        // itself.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -67,7 +68,8 @@ impl Drop for GroupGuard {
 /// Leaves the name of this process as it is.
 pub(crate) fn name_reaper() {}
 
-/// Returns true: the [guards](GroupGuard) have killed what can be found of a run.
+/// Returns true: the [guards](GroupGuard) have already killed every process of the run that can be
+/// found.
 pub(crate) fn end_all(_: &RunId) -> bool {
     true
 }
@@ -112,7 +114,7 @@ pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
         .collect()
 }
 
-/// Lets this user enter and change a directory and all directories below it.
+/// Gives this user full access to a directory and all its subdirectories.
 pub(super) fn restore_permissions(dir: &Path) -> io::Result<()> {
     let mut open = vec![dir.to_owned()];
     while let Some(dir) = open.pop() {

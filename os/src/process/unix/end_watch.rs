@@ -1,7 +1,7 @@
-//! How a worker learns that its process has ended.
+//! Notifies a worker when its process exits.
 //!
-//! A pidfd (Linux 5.3) needs no thread and no signal handler, and has no race with the reuse of
-//! process numbers. Where there are no pidfds, each worker has a thread that waits.
+//! A pidfd (Linux 5.3) needs no thread or signal handler, and is immune to PID reuse. Where pidfds
+//! are unavailable, each worker has a thread that waits instead.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -18,16 +18,17 @@ use signal_hook::consts::SIGCHLD;
 use crate::interrupts::is_ignored;
 use crate::process::backend;
 
-/// A watch for the end of a leader: a descriptor that becomes readable.
+/// Watches for a leader's exit, through a descriptor that becomes readable.
 pub(crate) trait EndWatch: Send {
-    /// Begins to watch a child that has not been waited for; one child at a time.
+    /// Starts watching a child that has not been reaped. Only one child can be watched at a time.
     fn arm(&mut self, child: Pid) -> io::Result<()>;
 
-    /// Returns the descriptor. It is readable once the armed child has ended, and the child is still a zombie then.
+    /// Returns the descriptor. It becomes readable once the armed child has exited, while the child
+    /// is still a zombie.
     fn descriptor(&self) -> io::Result<BorrowedFd<'_>>;
 
-    /// Resets the watch after the descriptor was readable. A watch that was armed and not disarmed must not be used
-    /// again.
+    /// Resets the watch after the descriptor was readable. A watch that was armed and not disarmed
+    /// must not be used again.
     fn disarm(&mut self) -> io::Result<()>;
 }
 
@@ -39,10 +40,11 @@ pub(super) fn best_watch() -> io::Result<Box<dyn EndWatch>> {
     Ok(Box::new(WaitThread::start()?))
 }
 
-/// Makes sure that this process learns how its children end.
+/// Ensures that this process can retrieve its children's exit statuses.
 ///
-/// This process may have inherited an ignored SIGCHLD from its parent: the kernel then reaps children by itself. Any handler
-/// prevents that. A handler is installed only in this case, since it interrupts system calls whenever a child ends.
+/// If this process inherited an ignored SIGCHLD, the kernel reaps its children automatically. Any
+/// handler prevents that. One is only installed in that case, since it interrupts system calls
+/// whenever a child exits.
 ///
 /// # Errors
 /// The handler cannot be installed.
@@ -53,14 +55,15 @@ pub fn keep_child_status() -> io::Result<()> {
     Ok(())
 }
 
-/// A watch of one child at a time: the thread waits for it without reaping it, then writes a byte into a pipe.
+/// Watches one child at a time with a thread, which waits for it without reaping it and then writes
+/// a byte to a pipe.
 pub(super) struct WaitThread {
     children: Sender<Pid>,
     ended: PipeReader,
 }
 
 impl WaitThread {
-    /// Starts the thread; it ends when the watch is dropped and its last child has ended.
+    /// Starts the thread, which exits once the watch is dropped and its last child has exited.
     pub(super) fn start() -> io::Result<Self> {
         let (ended, notify) = io::pipe()?;
         let (children, awaited) = mpsc::channel();
@@ -71,14 +74,15 @@ impl WaitThread {
     }
 }
 
-/// Runs the thread. A child that cannot be waited for counts as ended: reaping it then reports the error.
+/// The thread's main loop. A child that cannot be waited for is treated as exited; reaping it then
+/// reports the error.
 fn wait_for(awaited: &Receiver<Pid>, mut notify: PipeWriter) {
     while let Ok(child) = awaited.recv() {
         let until_ended = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
         loop {
             match waitid(WaitId::Pid(child), until_ended) {
                 Err(Errno::INTR) => {}
-                // macOS also reports a child that is stopped, again and again (Go's issue 19314).
+                // macOS also reports a stopped child, repeatedly (Go issue 19314).
                 Ok(Some(status)) if status.stopped() => thread::sleep(Duration::from_millis(10)),
                 _ => break,
             }

@@ -1,14 +1,15 @@
-//! The fork server of the built-in shell: a test is a fork of a process whose engine is ready.
+//! The built-in shell's fork server, which runs each test in a fork of a process whose engine is
+//! already initialised.
 //!
 //! ```text
 //!  worker                              server
 //!    | ---- length, arguments ------->   reaps the last fork, prepares, forks
 //!    | <--- process id                   the fork leads a process group
-//!    | <--- wait status                  the fork stays a zombie, so its number is safe to signal
+//!    | <--- wait status                  the fork stays a zombie, so its PID is safe to signal
 //! ```
 //!
-//! Numbers have four bytes, and each argument ends with NUL. Forks write to the server's pipes: the shell cannot start
-//! processes, so nothing else has these open.
+//! Numbers are four bytes, and each argument is NUL-terminated. Forks write to the server's pipes.
+//! The shell cannot start processes, so nothing else holds those open.
 
 use std::ffi::OsString;
 use std::fs;
@@ -29,17 +30,17 @@ use super::persistent::PersistentProcess;
 use super::preparation::follow_parent;
 use super::spawn::reap;
 
-/// The server's end. The process must have only one thread.
+/// The server side of the protocol. The process must be single-threaded.
 pub struct ForkServer {
     socket: UnixStream,
     last: Option<Pid>,
 }
 
 impl ForkServer {
-    /// Takes the socket from standard input, which then is `/dev/null`.
+    /// Takes the socket from standard input, which is then redirected to `/dev/null`.
     ///
     /// # Errors
-    /// No descriptor is left.
+    /// Fails if the process is out of file descriptors.
     pub fn new() -> io::Result<Self> {
         let socket = io::stdin().as_fd().try_clone_to_owned()?.into();
         rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
@@ -49,7 +50,7 @@ impl ForkServer {
     /// Waits for the arguments of the next test.
     ///
     /// # Errors
-    /// The worker has left.
+    /// The worker has disconnected.
     pub fn request(&mut self) -> io::Result<Vec<OsString>> {
         let mut bytes = vec![0; usize::try_from(number(&self.socket)?).map_err(io::Error::other)?];
         self.socket.read_exact(&mut bytes)?;
@@ -60,28 +61,32 @@ impl ForkServer {
             .collect())
     }
 
-    /// Ends a fork, whose output must be flushed. Handlers for the exit would only touch pages.
+    /// Exits a fork, whose output must already be flushed. Skips exit handlers, which would only
+    /// touch pages needlessly.
     pub fn end_fork(code: u8) -> ! {
         signal_hook::low_level::exit(code.into())
     }
 
-    /// Forks. Returns `None` in the fork, and itself in the server once the fork has ended.
+    /// Forks. Returns `None` in the fork. In the server, waits for the fork to exit and returns
+    /// `self`.
     ///
     /// # Errors
-    /// This process has threads, the system cannot fork, or the worker has left. In the fork: the server has ended.
+    /// This process is multi-threaded, the fork fails, or the worker has disconnected. In the fork:
+    /// the server has exited.
     pub fn fork(mut self) -> io::Result<Option<Self>> {
         let server = getpid();
         let Some(child) = fork()? else {
-            // If the server is killed before it has sent this process's id, the worker cannot end this process.
+            // Die with the server: if it is killed before sending this PID, the worker cannot kill
+            // this process.
             let _ = follow_parent(Signal::KILL);
             if getppid() != Some(server) {
                 return Err(io::Error::other("the server has ended"));
             }
-            // Both do it: either may go on first.
+            // Parent and child both set the group, because either may run first.
             let _ = setpgid(None, None);
             return Ok(None);
         };
-        // This fails if the fork has ended already.
+        // Ignore an error, which means that the fork has already exited.
         let _ = setpgid(Some(child), Some(child));
         self.socket.write_all(&child.as_raw_pid().to_ne_bytes())?;
         let ended = retry_on_intr(|| {
@@ -90,10 +95,10 @@ impl ForkServer {
                 WaitIdOptions::EXITED | WaitIdOptions::NOWAIT,
             )
         })?;
-        let status = ended.and_then(|it| {
-            it.exit_status()
+        let status = ended.and_then(|info| {
+            info.exit_status()
                 .map(|code| code << 8)
-                .or(it.terminating_signal())
+                .or(info.terminating_signal())
         });
         self.socket
             .write_all(&status.ok_or(io::ErrorKind::InvalidData)?.to_ne_bytes())?;
@@ -110,7 +115,8 @@ fn number(mut socket: &UnixStream) -> io::Result<i32> {
 }
 
 impl PersistentProcess {
-    /// Has the server fork. No argument may contain NUL. An error has no code of the system: it must not be retried.
+    /// Asks the server to fork. No argument may contain NUL. Errors carry no OS error code, so that
+    /// they are not retried.
     pub(super) fn fork(&self, args: &[OsString]) -> io::Result<Pid> {
         let words: Vec<u8> = args
             .iter()
@@ -124,7 +130,7 @@ impl PersistentProcess {
         let raw = asked
             .and_then(|()| number(&self.socket))
             .map_err(io::Error::other)?;
-        // To signal the group 1 would be to signal all processes.
+        // Reject PID 1, because signalling process group 1 would signal every process.
         Some(raw)
             .filter(|raw| *raw > 1)
             .and_then(Pid::from_raw)
@@ -136,7 +142,7 @@ impl PersistentProcess {
     }
 }
 
-/// Learns of the end of a fork from its server.
+/// Watches for a fork's exit through its server's socket.
 pub(super) struct ForkEnd<'a>(pub &'a PersistentProcess);
 
 impl EndWatch for ForkEnd<'_> {
@@ -153,21 +159,23 @@ impl EndWatch for ForkEnd<'_> {
     }
 }
 
-/// Makes a copy of this process, which may go on to run any code. Returns the child's id in the parent, and `None`
-/// in the child.
+/// Forks this process; the child may run arbitrary code. Returns the child's PID in the parent, and
+/// `None` in the child.
 ///
 /// # Errors
-/// The system cannot fork, or this process may have other threads. The child would lack them, and would find their
-/// locks held and their data half changed. Only Linux with `/proc` tells the number of threads.
+/// The fork fails, or this process may have other threads. The child would lack those threads, and
+/// would find their locks held and their data half-updated. The thread count is only available on
+/// Linux with `/proc`.
 fn fork() -> io::Result<Option<Pid>> {
-    // The directory has two links of its own, and one for each thread. Unlike a listing, that is read in one step.
+    // The directory's link count is two plus the number of threads. Unlike a listing, it is read
+    // atomically.
     if fs::metadata("/proc/self/task")?.nlink() != 3 {
         return Err(io::Error::other(
             "a process with several threads cannot fork",
         ));
     }
-    // SAFETY: This is the only thread, and no other can have begun since the check, because only this one could have
-    // started it. So the child is a whole copy of the process.
+    // SAFETY: This is the only thread, and no other can have started since the check, because only
+    // this one could have started it. So the child is a complete copy of the process.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
         child => Ok(Pid::from_raw(child)),

@@ -1,15 +1,16 @@
 //! Measures the memory use of a process from outside, while it runs.
 //!
-//! The kernel keeps the peak values of a process (VmHWM, VmPeak) only until it ends: a zombie has neither. So they are
-//! read while the process runs, less and less often: after 5, 10, 20, 40 ... ms and then five times a second. They are
-//! also read when the process has printed something, and before it is killed at its deadline. A process that ends
-//! within 5 ms is missed completely. For others, what they first use after the last reading is missed: at most half
-//! their time, and at most the last 0.2 s. Children are never counted, such as an engine behind a wrapper that waits
-//! for it.
+//! The kernel only keeps a process's peak values (VmHWM, VmPeak) until it exits; a zombie has
+//! neither. So they are sampled while the process runs, at growing intervals: after 5, 10, 20, 40
+//! ... ms, and then five times a second. They are also sampled when the process prints something,
+//! and before it is killed at its deadline. A process that exits within 5 ms is missed completely.
+//! For others, memory first used after the last sample is missed, which covers at most half their
+//! run time and at most the last 0.2 s. Children are never counted, such as an engine behind a
+//! wrapper that waits for it.
 //!
-//! A process that ends at once costs nothing. One of 30 ms, with its five readings, costs 0.2 ms of processor time. So
-//! memory is measured only on request (V8: `log_process_stats`). V8 (13.8 process_utils.py) reads the current use of a
-//! process every 0.2 s.
+//! A process that exits immediately costs nothing. One that runs for 30 ms takes five samples,
+//! which cost 0.2 ms of CPU time. So memory is only measured on request (V8: `log_process_stats`).
+//! V8 (13.8 process_utils.py) samples a process's current use every 0.2 s.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -19,9 +20,9 @@ use flotilla_messages::Memory;
 use rustix::process::Pid;
 
 /// The age of a process at the first reading, and the minimum time between two readings.
-const FIRST: Duration = Duration::from_millis(5);
+const MIN_INTERVAL: Duration = Duration::from_millis(5);
 /// The maximum time between two readings.
-const EVERY: Duration = Duration::from_millis(200);
+const MAX_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The memory readings of one process.
 pub(super) struct Meter {
@@ -46,7 +47,7 @@ impl Meter {
             source,
             begun,
             last: begun,
-            next: begun + FIRST,
+            next: begun + MIN_INTERVAL,
             seen,
         }
     }
@@ -57,9 +58,10 @@ impl Meter {
         useful.then(|| self.next.saturating_duration_since(now))
     }
 
-    /// Reads if a reading is due, or if the process has printed something and the last reading was not just before.
+    /// Takes a reading if one is due, or if the process has printed something and the last reading
+    /// is not too recent.
     pub(super) fn read_if_due(&mut self, now: Instant, printed: bool, buffer: &mut [u8]) {
-        if now >= self.next || printed && now >= self.last + FIRST {
+        if now >= self.next || printed && now >= self.last + MIN_INTERVAL {
             self.read(now, buffer);
         }
     }
@@ -73,7 +75,7 @@ impl Meter {
         self.next = now
             + now
                 .saturating_duration_since(self.begun)
-                .clamp(FIRST, EVERY);
+                .clamp(MIN_INTERVAL, MAX_INTERVAL);
     }
 
     /// Returns the highest values seen.
@@ -82,8 +84,8 @@ impl Meter {
     }
 }
 
-/// `/proc/PID/status`, opened at the first reading. It stays that process's file, even if the number is reused
-/// later.
+/// `/proc/PID/status`, opened at the first reading. The handle keeps referring to that process even
+/// if its PID is reused.
 struct MemorySource {
     pid: Pid,
     file: Option<File>,
@@ -91,7 +93,7 @@ struct MemorySource {
 }
 
 impl MemorySource {
-    /// Returns the peak values that the kernel has recorded; `None` if the process has ended.
+    /// Returns the peak values that the kernel has recorded, or `None` if the process has exited.
     fn read(&mut self, buffer: &mut [u8]) -> Option<Memory> {
         let found = self.try_read(buffer);
         self.useful = found.is_some();

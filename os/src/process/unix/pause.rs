@@ -1,4 +1,5 @@
-//! Pauses the process of a worker together with its clock, and notices a process that something else has stopped.
+//! Pauses a worker's process together with its clock, and detects a process that something else has
+//! suspended.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -16,14 +17,14 @@ use crate::process::StopSwitch;
 use crate::process::backend::GroupGuard;
 
 impl StopSwitch {
-    /// Returns the descriptor that the worker polls. It is readable after the stage rose.
+    /// Returns the descriptor that the worker polls. It becomes readable when the stage escalates.
     pub(super) fn descriptor(&self) -> BorrowedFd<'_> {
         self.waiting.as_fd()
     }
 }
 
-/// How old a process is at the first look whether it is stopped, and the time between two looks.
-const EVERY: Duration = Duration::from_millis(200);
+/// The interval at which a process is checked for being suspended, and its age at the first check.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A clock that one worker reads and another thread can stop, together with the worker's process.
 pub(crate) struct ProcessClock {
@@ -38,7 +39,7 @@ pub(crate) struct ProcessClock {
 struct ClockState {
     /// The running process, until it is reaped.
     leader: Option<Pid>,
-    /// For how long the clock stood still, in all.
+    /// The total time spent paused.
     paused: Duration,
 }
 
@@ -58,12 +59,12 @@ impl ProcessClock {
         })
     }
 
-    /// Returns the time. While the run is paused, this waits: so does every other method.
+    /// Returns the current time. Like every other method, this blocks while the run is paused.
     pub(super) fn now(&self) -> Instant {
         self.state().now()
     }
 
-    /// Starts a process, and returns the time just before.
+    /// Spawns a process, and returns its PID and the time just before it started.
     pub(super) fn start(
         &self,
         spawn: impl FnOnce() -> io::Result<Pid>,
@@ -78,13 +79,14 @@ impl ProcessClock {
         Ok((child, begun))
     }
 
-    /// Forgets the process. Must be called before it is reaped: then its number may be given to another one.
+    /// Forgets the process. Must be called before it is reaped, since its PID may be reused after
+    /// that.
     pub(super) fn forget(&self) {
         self.state().leader = None;
         self.guard.watch(None);
     }
 
-    /// Stops the process and the clock until the returned value is dropped.
+    /// Suspends the process and the clock until the returned guard is dropped.
     pub(crate) fn pause(&self) -> PausedProcess<'_> {
         let state = loop {
             match self.state.try_lock() {
@@ -106,8 +108,9 @@ impl ProcessClock {
         }
     }
 
-    /// Resumes a child that Ctrl-Z reached before it had a process group of its own. It is stopped before its exec, for
-    /// which [`start`](Self::start) waits. That cannot happen on macOS, where a spawn is one system call.
+    /// Resumes a child that Ctrl-Z reached before it had its own process group. Such a child is
+    /// stopped before its exec, which blocks [`start`](Self::start). This cannot happen on macOS,
+    /// where spawning is a single system call.
     fn resume_starting(&self) {
         let Some(Some(thread)) = self.thread.get() else {
             return;
@@ -144,13 +147,15 @@ impl Drop for PausedProcess<'_> {
     }
 }
 
-/// Looks from time to time whether a process was stopped as by a shell's job control: by the terminal that it wanted to
-/// use, or by itself. Waiting for its end would not reveal that. A process that ends within [`EVERY`] is never looked at.
+/// Periodically checks whether a process has been suspended by job control, either because it tried
+/// to use the terminal or because it stopped itself. Waiting for it to exit would not reveal that.
+/// A process that exits within [`CHECK_INTERVAL`] is never checked.
 pub(super) struct Suspension {
     next: Instant,
-    /// The signal that the last look found.
+    /// The stop signal found by the last check.
     seen: Option<i32>,
-    /// That signal, once two looks in a row have found the process stopped: somebody may resume it at once.
+    /// That signal, once two consecutive checks have found the process stopped. One is not enough,
+    /// since something may resume it immediately.
     found: Option<i32>,
 }
 
@@ -158,21 +163,22 @@ impl Suspension {
     /// Watches a process that was started at `begun`.
     pub(super) fn new(begun: Instant) -> Self {
         Self {
-            next: begun + EVERY,
+            next: begun + CHECK_INTERVAL,
             seen: None,
             found: None,
         }
     }
 
-    /// Returns the time until the next look.
+    /// Returns the time until the next check.
     pub(super) fn rest(&self, now: Instant) -> Duration {
         self.next.saturating_duration_since(now)
     }
 
-    /// Looks if it is time to. Returns true if the process is stopped and nothing resumes it.
-    pub(super) fn is_found(&mut self, now: Instant, clock: &ProcessClock) -> bool {
+    /// Checks the process if a check is due. Returns whether it is stopped with nothing resuming
+    /// it.
+    pub(super) fn poll_is_suspended(&mut self, now: Instant, clock: &ProcessClock) -> bool {
         if now >= self.next {
-            self.next = now + EVERY;
+            self.next = now + CHECK_INTERVAL;
             let seen = clock.state().leader.and_then(stopped_by);
             if self.seen.is_some() {
                 self.found = seen;
@@ -182,7 +188,7 @@ impl Suspension {
         self.found.is_some()
     }
 
-    /// Returns why the process was stopped, if that was found.
+    /// Returns why the process was stopped, if a suspension was detected.
     pub(super) fn reason(&self) -> Option<String> {
         let signal = self.found?;
         let name = signal_name(signal).map_or_else(|| format!("signal {signal}"), str::to_owned);
@@ -194,7 +200,7 @@ impl Suspension {
     }
 }
 
-/// Returns the number of the signal that has stopped this child; `None` if it runs or has ended.
+/// Returns the signal that stopped this child, or `None` if it is running or has exited.
 fn stopped_by(child: Pid) -> Option<i32> {
     let look = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
     waitid(WaitId::Pid(child), look)
@@ -203,8 +209,8 @@ fn stopped_by(child: Pid) -> Option<i32> {
         .stopping_signal()
 }
 
-/// Signals the group of this leader, and the leader too if it has joined another group. Never signals it twice: a
-/// handler would run twice.
+/// Signals the group of this leader, and the leader too if it has joined another group. Never
+/// signals it twice: a handler would run twice.
 pub(crate) fn signal(leader: Pid, signal: Signal) {
     let _ = kill_process_group(leader, signal);
     if getpgid(Some(leader)) != Ok(leader) {
@@ -295,7 +301,7 @@ mod tests {
         let mut suspension = Suspension::new(now);
         let mut look = || {
             now += suspension.rest(now);
-            suspension.is_found(now, &idle.1)
+            suspension.poll_is_suspended(now, &idle.1)
         };
         idle.signal(Signal::STOP, true);
         assert!(!look());
@@ -309,7 +315,8 @@ mod tests {
         );
     }
 
-    /// Regression: Ctrl-Z during the start of a test froze the runner, and the shell never got the terminal back.
+    /// Regression: Ctrl-Z during the start of a test froze the runner, and the shell never got the
+    /// terminal back.
     #[test]
     fn a_pause_does_not_wait_for_a_start_that_ctrl_z_has_stopped() {
         let clock = ProcessClock::new().unwrap();

@@ -1,4 +1,4 @@
-//! A process that serves a slot for many tests: a [fork server](super::ForkServer), or a
+//! A long-lived process that runs many tests for one slot: a [fork server](super::ForkServer) or a
 //! [warm engine](flotilla_messages::WarmRun).
 
 use std::collections::BTreeMap;
@@ -23,13 +23,14 @@ use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
 use crate::process::output::{OutputSource, Stream};
 use crate::process::{Launch, Launcher, Limits, LongReader, StopStage, StopSwitch};
 
-/// The maximum time for a read or write on its socket.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The timeout for reads and writes on the process's socket.
+const SOCKET_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time between two looks at whether an engine has ended.
+/// The interval at which an engine is polled for its exit.
 const END_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// The process. It has the run's marker, so the reaper finds it, and it is killed when this is dropped.
+/// A persistent process, killed when this is dropped. It carries the run's marker, so the reaper
+/// can find it.
 pub struct PersistentProcess {
     child: Child,
     /// The process's standard input.
@@ -37,14 +38,15 @@ pub struct PersistentProcess {
     /// The process's standard output and standard error.
     pipes: [Arc<OwnedFd>; 2],
     command: (Vec<OsString>, BTreeMap<String, String>, Vec<String>),
-    /// The number of tests that it was given.
+    /// The number of tests submitted to the process.
     pub(super) tests: u32,
-    /// Added to the numbers of its tests, so that a test cannot guess its own.
+    /// A random offset added to test numbers, so that a test cannot guess its number.
     pub(super) offset: u32,
 }
 
 impl PersistentProcess {
-    /// Whether the process runs this command, and was given fewer than `max_tests` tests.
+    /// Whether the process can be reused: it runs this command, and has received fewer than
+    /// `max_tests` tests.
     pub fn fits(&self, launch: Launch<'_>, max_tests: u32) -> bool {
         let (argv, env, unset) = &self.command;
         self.tests < max_tests && argv == launch.argv && env == launch.env && unset == launch.unset
@@ -56,8 +58,8 @@ impl PersistentProcess {
     /// The command cannot be started.
     pub fn start(launcher: &Launcher, launch: Launch<'_>) -> io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
-        socket.set_read_timeout(Some(PATIENCE))?;
-        socket.set_write_timeout(Some(PATIENCE))?;
+        socket.set_read_timeout(Some(SOCKET_TIMEOUT))?;
+        socket.set_write_timeout(Some(SOCKET_TIMEOUT))?;
         let (out, out_end) = io::pipe()?;
         let (err, err_end) = io::pipe()?;
         let mut command = launcher.command(launch).map_err(io::Error::other)?;
@@ -85,12 +87,12 @@ impl PersistentProcess {
         Pid::from_child(&self.child)
     }
 
-    /// Sends the line that asks a warm engine for a test. Returns the engine's process id.
-    fn ask(&self, number: u32, file: &Path) -> io::Result<Pid> {
+    /// Sends a warm engine the request line for a test. Returns the engine's PID.
+    fn send_request(&self, number: u32, file: &Path) -> io::Result<Pid> {
         let path = file.to_str().filter(|path| !path.contains('\n'));
         let path = path.ok_or(ErrorKind::InvalidFilename)?;
         match (&self.socket).write_all(format!("{number} {path}\n").as_bytes()) {
-            // The engine has ended already, which the wait for its answer shows.
+            // The engine has already exited, which is detected while waiting for its response.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(self.pid()),
             written => written.map(|()| self.pid()),
         }
@@ -127,8 +129,8 @@ impl Worker {
         output
     }
 
-    /// Ends the input of an engine, and returns how the engine ends then. Returns `None` if it exceeds the time limit or is
-    /// stopped.
+    /// Closes an engine's input and waits for it to exit. Returns its final output, or `None` if it
+    /// times out or is stopped.
     pub fn retire(
         &mut self,
         mut engine: PersistentProcess,
@@ -194,7 +196,8 @@ impl Worker {
             Stream::new(err, limits.cap, long_err),
         ];
         let end = engine.socket.as_fd();
-        // What comes between two tests could be taken for the next one's proof that it has ended well.
+        // Reject output printed between two tests, which could be mistaken for the next test's
+        // proof of success.
         if engine.tests > 1 {
             drain(end, switch, &mut streams, &mut self.buffer);
             let late = streams[0].latest();
@@ -207,7 +210,7 @@ impl Worker {
         let clock = &switch.clock;
         let started = SystemTime::now();
         let number = engine.tests.wrapping_add(engine.offset);
-        let (_, begun) = clock.start(|| engine.ask(number, file))?;
+        let (_, begun) = clock.start(|| engine.send_request(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
         while parse_answer(&streams[0].latest(), number)?.is_none() {
             let Some(rest) = limits.timeout.checked_sub(age()) else {
@@ -241,11 +244,11 @@ impl Worker {
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
         let duration = age();
-        // Standard error is another pipe, so its last bytes may not have been read yet.
+        // Standard error is a separate pipe, so its last bytes may not have been read yet.
         drain(end, switch, &mut streams, &mut self.buffer);
         let latest = streams[0].latest();
         let Some((before, code)) = parse_answer(&latest, number)? else {
-            // So much has followed the answer that it is no longer in the buffer.
+            // So much output followed the response that it is no longer in the buffer.
             return Err(WarmError::LateOutput(untrusted_text(&*latest, SHORT)));
         };
         let answer_len = latest.len() - before.len();

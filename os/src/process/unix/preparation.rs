@@ -37,12 +37,13 @@ pub(crate) fn take_step(step: PrepareStep) -> Result<(), PrepareError> {
             setsid().and_then(|_| follow_parent(Signal::TERM)),
         ),
         PrepareStep::Supervised => {
-            // The exec turns these handlers into the default actions.
+            // Install handlers, because exec resets handled signals to their default actions but
+            // leaves ignored signals ignored.
             survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ]);
             ("follow its supervisor", follow_parent(Signal::KILL))
         }
         PrepareStep::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
-        // The hard limit is that of Node's tools/test.py.
+        // The hard limit is one byte higher, as in Node's tools/test.py.
         PrepareStep::AddressSpace(bytes) => (
             "limit its address space",
             limit(Resource::As, bytes, bytes.saturating_add(1)),
@@ -58,18 +59,18 @@ pub(crate) fn take_step(step: PrepareStep) -> Result<(), PrepareError> {
     })
 }
 
-/// Replaces this process by a command. Returns why that has failed.
+/// Replaces this process with a command. Only returns, with the error, if that fails.
 pub(crate) fn execute(command: &mut Command) -> io::Error {
     command.exec()
 }
 
-/// Has this process get a signal when the thread that started it ends.
+/// Arranges for this process to receive `signal` when the thread that spawned it exits.
 #[cfg(target_os = "linux")]
 pub(super) fn follow_parent(signal: Signal) -> Result<(), Errno> {
     rustix::process::set_parent_process_death_signal(Some(signal))
 }
 
-/// Fails: only Linux signals a process when its parent ends.
+/// Always fails: only Linux can signal a process when its parent exits.
 #[cfg(not(target_os = "linux"))]
 pub(super) fn follow_parent(_: Signal) -> Result<(), Errno> {
     Err(Errno::NOTSUP)

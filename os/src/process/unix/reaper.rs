@@ -1,12 +1,15 @@
-//! Makes sure that no process of a run outlives the runner, even if the runner is killed with SIGKILL.
+//! Makes sure that no process of a run outlives the runner, even if the runner is killed with
+//! SIGKILL.
 //!
-//! At its start, the runner spawns a small process, the reaper, whose standard input is a pipe that only the runner
-//! holds. When that pipe ends, the runner is gone, and the reaper kills every process whose environment contains the
-//! run's [marker]. This costs the tests nothing, and finds grandchildren that left their
-//! group and session. A runner may die in the middle of a spawn. The half-made child then holds a copy of the pipe
-//! until it has become the test's program, so the end of the pipe also shows that no more processes will follow.
+//! At startup, the runner spawns a small process, the reaper, whose standard input is a pipe that
+//! only the runner holds. EOF on that pipe means that the runner is gone, and the reaper then kills
+//! every process whose environment contains the run's [marker]. This adds no cost to tests, and
+//! finds grandchildren that left their group and session. If the runner dies in the middle of a
+//! spawn, the new child holds a copy of the pipe until it executes the test's program, so EOF also
+//! guarantees that no more processes will appear.
 //!
-//! Only Linux can search processes in this way. Elsewhere, each worker has a guard that kills its process group.
+//! Only Linux can scan processes in this way. Elsewhere, each worker has a guard that kills its
+//! process group.
 //!
 //! The reaper also restores the terminal's modes, if the runner had changed them and was killed.
 
@@ -38,7 +41,7 @@ pub enum ReaperError {
     Spawn {
         /// The reaper's program.
         program: std::path::PathBuf,
-        /// The system's error.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// The reaper was started but did not report in time.
@@ -46,19 +49,20 @@ pub enum ReaperError {
     Silent(Duration),
 }
 
-/// A reaper at work. When this value is dropped or its process dies, the reaper kills the run's processes and restores
-/// the terminal.
+/// A running reaper. When this value is dropped or this process dies, the reaper kills the run's
+/// processes and restores the terminal.
 pub struct ReaperGuard {
     terminal: Option<TerminalModes>,
-    // Holds the reaper's standard input: the pipe's only write end, closed on exec like all of std's descriptors.
+    // Holds the reaper's standard input: the pipe's only write end, closed on exec like all of
+    // std's descriptors.
     reaper: Child,
     report: Option<ChildStdout>,
 }
 
 impl ReaperGuard {
-    /// Starts the reaper of a run. The words of `command`, followed by the run's id, must start a process that calls
-    /// [`main`]. `temp_dir` is where the run has its temporary directory, if not in that of the system.
-    /// `keys` says how the run will change the modes of the terminal.
+    /// Starts the reaper for a run. `command`, with the run's ID appended, must start a process
+    /// that calls [`main`]. `temp_dir` is the parent of the run's temporary directory, if that is
+    /// not the system default. `keys` specifies how the run will change the terminal's modes.
     ///
     /// # Errors
     /// [`ReaperError`] if the reaper cannot be started.
@@ -71,19 +75,20 @@ impl ReaperGuard {
         let terminal = TerminalModes::new(keys);
 
         let (program, args) = command.split_first().ok_or(ReaperError::NoCommand)?;
-        let kept = terminal
+        let terminal_fd = terminal
             .as_ref()
             .and_then(|terminal| terminal.descriptor().ok());
         let mut reaper = Command::new(program)
             .args(args)
             .arg(run.to_string())
-            // A runner that is itself a test has a marker. Its reaper must not be killed together with it.
+            // A runner that is itself a test has a marker. Its reaper must not be killed together
+            // with it.
             .env_remove(marker::VARIABLE)
             .envs(temp_dir.map(|dir| ("TMPDIR", dir)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            // The reaper prints nothing: this is how it keeps the terminal.
-            .stderr(kept.map_or_else(Stdio::null, Stdio::from))
+            // The reaper prints nothing; its stderr is only used to hand it the terminal.
+            .stderr(terminal_fd.map_or_else(Stdio::null, Stdio::from))
             .spawn()
             .map_err(|source| ReaperError::Spawn {
                 program: program.into(),
@@ -97,20 +102,22 @@ impl ReaperGuard {
         })
     }
 
-    /// Returns the process id of the reaper, a child of the thread that called [`ReaperGuard::spawn`].
+    /// Returns the process id of the reaper, a child of the thread that called
+    /// [`ReaperGuard::spawn`].
     pub fn pid(&self) -> u32 {
         self.reaper.id()
     }
 
-    /// Waits until the reaper is in a session of its own, where signals meant for the runner's group do not reach it.
+    /// Waits until the reaper is in a session of its own, where signals meant for the runner's
+    /// group do not reach it.
     ///
     /// # Errors
-    /// [`ReaperError::Silent`] if it does not report within `patience`.
-    pub fn wait_ready(&mut self, patience: Duration) -> Result<(), ReaperError> {
+    /// [`ReaperError::Silent`] if it does not report within `max_wait`.
+    pub fn wait_ready(&mut self, max_wait: Duration) -> Result<(), ReaperError> {
         let Some(mut report) = self.report.take() else {
             return Ok(());
         };
-        let until = Instant::now() + patience;
+        let until = Instant::now() + max_wait;
         loop {
             let rest = until.saturating_duration_since(Instant::now());
             let timeout = Timespec::try_from(rest).ok();
@@ -122,11 +129,11 @@ impl ReaperGuard {
                 Err(_) => {}
             }
         }
-        Err(ReaperError::Silent(patience))
+        Err(ReaperError::Silent(max_wait))
     }
 
-    /// Changes the terminal's modes for this run, if it is in the foreground, and returns the keys that were typed since
-    /// the last call. Errors are ignored: the run works in any mode.
+    /// Changes the terminal's modes for this run, if it is in the foreground, and returns the keys
+    /// that were typed since the last call. Errors are ignored: the run works in any mode.
     pub fn read_keys(&mut self) -> Vec<u8> {
         let (Some(terminal), Some(pipe)) = (&mut self.terminal, &mut self.reaper.stdin) else {
             return Vec::new();
@@ -146,10 +153,10 @@ impl ReaperGuard {
         }
     }
 
-    /// Ends the reaper: nothing is left for it to do.
+    /// Kills the reaper, when there is nothing left for it to clean up.
     pub fn dismiss(mut self) {
         self.restore_terminal();
-        // The reaper is killed before its pipe ends: otherwise it would look through all processes for nothing.
+        // Kill the reaper before its pipe closes, or it would scan all processes needlessly.
         let _ = self.reaper.kill();
         let _ = self.reaper.wait();
     }
@@ -161,20 +168,20 @@ impl Drop for ReaperGuard {
     }
 }
 
-/// Runs the reaper process, for the binary's hidden subcommand: waits for the end of standard input, then restores the
-/// terminal, ends all processes of `run` and removes its temporary files. Exit code 0 if nothing is left, 1 if something
-/// did not die, 2 for an invalid id.
+/// Runs the reaper process, for the binary's hidden subcommand. Waits for EOF on standard input,
+/// then restores the terminal, kills all processes of `run` and removes its temporary files. Exits
+/// with code 0 if nothing is left, 1 if a process survived, and 2 for an invalid ID.
 pub fn main(run: &str) -> ExitCode {
     let Some(run) = RunId::parse(run) else {
         return ExitCode::from(2);
     };
     backend::name_reaper();
-    // This fails only for a group's leader. Job control signals of a shell do not reach that one either, as its group
-    // is its own.
+    // This only fails for a group leader, which is already in its own group and so out of reach of
+    // a shell's job control signals.
     let _ = setsid();
-    // Signals meant for the runner must not end its reaper.
+    // Signals meant for the runner must not kill its reaper.
     survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2]);
-    // Do not keep a file system busy.
+    // Leave the working directory, so that its file system can be unmounted.
     let _ = std::env::set_current_dir("/");
     let mut report = io::stdout();
     let _ = report.write_all(b"r").and_then(|()| report.flush());
@@ -190,7 +197,7 @@ pub fn main(run: &str) -> ExitCode {
     }
 }
 
-/// Waits until the runner has exited. Returns its last change of the terminal.
+/// Waits until the runner has exited. Returns the last terminal change that it reported.
 fn wait_for_end() -> Option<ModeChange> {
     let lines = io::stdin().lines().map_while(Result::ok);
     lines.last().and_then(|line| ModeChange::parse(&line))

@@ -22,7 +22,8 @@ use super::persistent::PersistentProcess;
 use crate::process::output::OutputSource;
 use crate::process::{Launch, Launcher, Wiring};
 
-/// Makes a command the leader of a new process group, under this name. With a terminal, it starts a session itself.
+/// Makes a command the leader of a new process group, with `name` as `argv[0]`. A command with a
+/// terminal starts its own session instead.
 pub(crate) fn lead_group(command: &mut Command, name: &OsStr, wiring: Wiring<'_>) {
     command.arg0(name);
     if !matches!(wiring, Wiring::Terminal(_)) {
@@ -31,9 +32,9 @@ pub(crate) fn lead_group(command: &mut Command, name: &OsStr, wiring: Wiring<'_>
 }
 
 impl Launcher {
-    /// Returns the first word of a command if it can be started [in place](spawn_in_place). A `Command` hides
-    /// a NUL in its words until std starts it.
-    pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
+    /// Returns a command's `argv[0]` if it can be started [in place](spawn_in_place). Arguments
+    /// with a NUL are excluded, because `Command` hides that error until std spawns it.
+    pub(super) fn in_place_arg0<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
         let in_place = self.entered
             && launch.dir.is_none()
             && !matches!(launch.wiring, Wiring::Terminal(_))
@@ -48,10 +49,10 @@ impl Launcher {
     }
 }
 
-/// How a process comes to be.
+/// How a process is created.
 pub(super) enum Starter<'a, 'b> {
     Spawn(&'a mut Spawner<'b>),
-    /// A fork has the pipes of its server.
+    /// A fork, which shares its server's pipes.
     Fork {
         server: &'a PersistentProcess,
         args: &'a [OsString],
@@ -88,15 +89,15 @@ impl<'a> Starter<'a, '_> {
     }
 }
 
-/// A command, with our copies of the ends that it writes to. While these are open its pipes never end, so a silent
-/// process that ends soon causes only one wake-up, by its exit.
+/// A command, with our copies of its output pipes' write ends. While these are open the pipes never
+/// reach EOF, so a short, silent process causes only one wake-up, when it exits.
 pub(super) struct Spawner<'a> {
     command: Command,
     wiring: Wiring<'a>,
     input: Option<File>,
-    /// The command's first word, if it is started by [`spawn_in_place`].
+    /// The command's `argv[0]`, if it is started by [`spawn_in_place`].
     in_place: Option<&'a OsStr>,
-    /// Only then; otherwise the command has them.
+    /// The write ends of the output streams, for an in-place spawn. Otherwise `command` owns them.
     write_ends: Option<[OwnedFd; 2]>,
 }
 
@@ -116,7 +117,7 @@ impl<'a> Spawner<'a> {
         }
     }
 
-    /// Creates what standard output and standard error go to, and returns our side of it.
+    /// Creates the destinations for standard output and standard error, and returns our ends.
     fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
         let [(out, out_end), (err, err_end)] = match self.wiring {
             Wiring::Pipes => [pipe()?, pipe()?],
@@ -171,7 +172,7 @@ fn pipe() -> io::Result<(OutputSource, OwnedFd)> {
     Ok((OutputSource::Pipe(Arc::new(reader.into())), writer.into()))
 }
 
-/// Creates a file at `path` and removes its name.
+/// Creates a file at `path` and unlinks it.
 fn nameless_file(path: &Path) -> io::Result<(OutputSource, OwnedFd)> {
     let file = OpenOptions::new()
         .read(true)
@@ -183,10 +184,12 @@ fn nameless_file(path: &Path) -> io::Result<(OutputSource, OwnedFd)> {
     Ok((OutputSource::File(file.try_clone()?), file.into()))
 }
 
-/// Opens a pseudo-terminal as Node's `tools/pseudo-tty.py` does, and types `input`. Returns our side and the other.
+/// Opens a pseudo-terminal as Node's `tools/pseudo-tty.py` does, and types `input`. Returns our
+/// side and the child's side.
 fn terminal(input: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
-    // Only Linux can set this flag at once, so that no other thread's process inherits the terminal meanwhile.
+    // Only Linux can set this flag atomically, which prevents a process spawned by another thread
+    // from inheriting the terminal.
     #[cfg(target_os = "linux")]
     let flags = flags | OpenptFlags::CLOEXEC;
     let ours = openpt(flags)?;
@@ -206,13 +209,14 @@ fn terminal(input: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
     Ok((ours.into(), theirs))
 }
 
-/// Starts the program of `command` with its arguments and no variables but its own, in the current directory and in a
-/// new process group. `streams` become its descriptors 0, 1 and 2, and must be none of these here.
+/// Spawns the program of `command` with its arguments and only its explicit environment, in the
+/// current directory and in a new process group. `streams` become its descriptors 0, 1 and 2, and
+/// must not have those numbers in this process.
 ///
-/// Before its exec, the child of glibc's `posix_spawn` reads and then sets the action of each signal:
-/// 120 system calls, a seventh of the cost of a short test. If it is told to reset all signals, it
-/// does not read them. std cannot ask for that; nix can, but cannot set the child's directory. So
-/// only a process that works in the tree's root already can use this.
+/// Before its exec, the child of glibc's `posix_spawn` reads and then sets the action of each
+/// signal: 120 system calls, a seventh of the cost of a short test. It skips the reads if told to
+/// reset all signals. std cannot request that; nix can, but cannot set the child's directory. So
+/// this can only be used if the current directory is already the tree's root.
 fn spawn_in_place(
     command: &Command,
     arg0: &OsStr,
@@ -238,10 +242,10 @@ fn spawn_in_place(
         PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETPGROUP,
     )?;
     let child = posix_spawn(command.get_program(), &actions, &attributes, &args, &env)?;
-    Pid::from_raw(child.as_raw()).ok_or_else(|| io::Error::other("the process has no number"))
+    Pid::from_raw(child.as_raw()).ok_or_else(|| io::Error::other("the process has no PID"))
 }
 
-/// Waits for the end of a child, however it was started.
+/// Waits for a child to exit and reaps it, however it was started.
 pub(super) fn reap(child: Pid) -> io::Result<ExitStatus> {
     let ended = retry_on_intr(|| waitpid(Some(child), WaitOptions::empty()))?;
     let (_, status) = ended.ok_or_else(|| io::Error::other("the process has not ended"))?;

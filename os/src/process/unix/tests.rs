@@ -12,7 +12,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::end_watch::WaitThread;
-use super::worker::patiently;
+use super::worker::retry_on_shortage;
 use crate::process::{
     Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring, Worker,
 };
@@ -299,7 +299,8 @@ fn a_flood_of_output_makes_the_grace_no_longer() {
 #[test]
 fn a_run_that_is_killed_does_not_wait_for_the_grace() {
     for worker in workers() {
-        // The run is killed as soon as the test has received SIGTERM, long before the grace period is over.
+        // The run is killed as soon as the test has received SIGTERM, long before the grace period
+        // is over.
         let limits = Limits {
             timeout: Duration::from_millis(300),
             grace: Some(LONG),
@@ -364,7 +365,8 @@ fn the_cap_cuts_each_stream_and_counts_it_whole() {
 fn the_memory_of_a_process_is_measured_while_it_runs() {
     for worker in workers() {
         let mut worker = worker.measuring(true);
-        // The process has grown by the time it prints, and lives until it has been measured once more.
+        // The process has grown by the time it prints, and lives until it has been measured once
+        // more.
         let script = "exec perl -e '$x = \"x\" x (64 << 20); $| = 1; print 1; select(undef, undef, undef, 0.3)'";
         let output = run_script(
             &mut worker,
@@ -432,7 +434,8 @@ fn a_leader_that_leaves_its_group_is_killed_all_the_same() {
     }
 }
 
-/// Runs the script on a thread, and calls `then` once the script has created the file whose name it gets as `$0`.
+/// Runs the script on a thread, and calls `then` once the script has created the file whose name it
+/// gets as `$0`.
 fn while_running(
     worker: Worker,
     script: &'static str,
@@ -573,7 +576,7 @@ fn a_program_that_does_not_start_has_a_reason() {
 fn a_shortage_that_passes_is_waited_out_and_other_errors_are_not() {
     let switch = StopSwitch::new().unwrap();
     let mut attempts = 0;
-    let done = patiently(&switch, || {
+    let done = retry_on_shortage(&switch, || {
         attempts += 1;
         if attempts < 4 {
             Err(Errno::AGAIN.into())
@@ -582,11 +585,11 @@ fn a_shortage_that_passes_is_waited_out_and_other_errors_are_not() {
         }
     });
     assert_eq!(done.unwrap(), Some(4));
-    let error = patiently::<()>(&switch, || Err(Errno::NOENT.into())).unwrap_err();
+    let error = retry_on_shortage::<()>(&switch, || Err(Errno::NOENT.into())).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
     switch.stop(StopStage::Terminate);
     assert_eq!(
-        patiently::<()>(&switch, || Err(Errno::TXTBSY.into())).unwrap(),
+        retry_on_shortage::<()>(&switch, || Err(Errno::TXTBSY.into())).unwrap(),
         None
     );
 }

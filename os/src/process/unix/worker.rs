@@ -23,7 +23,7 @@ use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
 use crate::process::backend::HAS_METER;
 use crate::process::output::{LongReader, OutputSource, PipeRead, Stream};
-use crate::process::worker::{BUFFER, PATIENCE, READ_FILES};
+use crate::process::worker::{BUFFER, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Hang, HangInspector, Launch, Launcher, Limits, Orphans, ProcessError, StopStage,
     StopSwitch, Wiring,
@@ -34,17 +34,18 @@ const GRACE: Duration = Duration::from_secs(1);
 /// The number of SIGKILL.
 const SIGKILL: i32 = 9;
 
-/// A runner of processes, one at a time, which reuses what it can between them.
+/// Runs processes one at a time, reusing resources between them.
 pub struct Worker {
-    /// Taken while a process runs; a new one is created if that run failed.
+    /// The watch for process exits. Taken while a process runs, and recreated if supervising that
+    /// process failed.
     watch: Option<Box<dyn EndWatch>>,
     /// Whether to measure the memory use of processes.
     pub(crate) measures: bool,
-    /// Whether others may look at what processes print.
+    /// Whether process output is published live.
     pub(crate) is_viewed: bool,
     null: File,
     pub(super) buffer: Box<[u8]>,
-    /// Processes that were killed and did not end within `PATIENCE`.
+    /// Processes that were killed but did not exit within `KILL_TIMEOUT`.
     lingering: Vec<Pid>,
 }
 
@@ -52,7 +53,7 @@ impl Worker {
     /// Creates a worker for this system.
     ///
     /// # Errors
-    /// `/dev/null` cannot be opened, or no thread or descriptor is left.
+    /// `/dev/null` cannot be opened, or threads or file descriptors are exhausted.
     pub fn new() -> io::Result<Self> {
         Self::with(best_watch()?)
     }
@@ -68,10 +69,11 @@ impl Worker {
         })
     }
 
-    /// Runs one command to its end. `long` reads standard output and standard error if they are longer than the cap.
+    /// Runs one command to completion. `long` receives standard output and standard error if they
+    /// exceed the cap.
     ///
     /// # Errors
-    /// [`ProcessError`] if it cannot be started or followed.
+    /// [`ProcessError`] if the command cannot be started or monitored.
     pub fn run(
         &mut self,
         launcher: &Launcher,
@@ -89,7 +91,7 @@ impl Worker {
             command,
             launch.wiring,
             input,
-            launcher.name_in_place(launch),
+            launcher.in_place_arg0(launch),
         );
         let mut command = Starter::Spawn(&mut spawner);
         let unusable = |source| ProcessError::Follow {
@@ -122,7 +124,7 @@ impl Worker {
             }
             Ok(Supervised::Ended(ended, Some(child))) => {
                 log::warn!(
-                    "process {child} of {} does not die: left to itself",
+                    "process {child} of {} survived SIGKILL; abandoning it",
                     program.display()
                 );
                 self.lingering.push(child);
@@ -143,8 +145,9 @@ impl Worker {
         }
     }
 
-    /// Runs the built-in shell with these arguments in a fork of `server`, as [`run`](Self::run) would in a new process.
-    /// Returns `None` if the server has failed; it must not be used again then.
+    /// Runs the built-in shell with these arguments in a fork of `server`, as [`run`](Self::run)
+    /// would in a new process. Returns `None` if the server failed, in which case it must not be
+    /// used again.
     pub fn run_forked(
         &mut self,
         server: &mut PersistentProcess,
@@ -173,7 +176,8 @@ impl Worker {
         }
     }
 
-    /// Starts a process and follows it to its end, through the [phases](Phase) of its time limit.
+    /// Starts a process and monitors it until it exits, moving through the [phases](Phase) of its
+    /// timeout.
     fn supervise(
         &mut self,
         command: &mut Starter<'_, '_>,
@@ -208,7 +212,7 @@ impl Worker {
             Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
-        let files = streams[0].is_file().then_some(READ_FILES);
+        let files = streams[0].is_file().then_some(FILE_POLL_INTERVAL);
         let mut phase = Phase::Running {
             deadline: begun.checked_add(limits.timeout),
         };
@@ -217,13 +221,13 @@ impl Worker {
         let mut stopped = false;
         let mut ended = false;
         while !ended {
-            // The clock is read before the process is looked at. This thread may be stopped for a
-            // while in between, and a process that ended meanwhile did not time out.
+            // Read the clock before checking the process. This thread may be suspended in between,
+            // and a process that exited in the meantime must not be reported as timed out.
             let mut now = clock.now();
 
-            // The wait ends when the process ends or prints, when the switch is raised, or when
-            // the next of four timers is due: the phase, the meter, the look for a suspended
-            // process, and the reading of output files.
+            // The wait returns when the process exits or prints, when the switch is raised, or when
+            // one of four timers is due: the phase, the memory meter, the suspension check, or the
+            // next read of the output files.
             let end = watch.descriptor().map_err(SuperviseError::Follow)?;
             let is_running = matches!(phase, Phase::Running { .. });
             let look = is_running.then(|| suspension.rest(now));
@@ -239,7 +243,7 @@ impl Worker {
 
             if !ended {
                 if matches!(phase, Phase::Killed { until } if now >= until) {
-                    // Not even SIGKILL has ended the process. The caller reaps it later.
+                    // The process has survived even SIGKILL. The caller reaps it later.
                     break;
                 }
                 let printed = ready.streams.contains(&true);
@@ -249,11 +253,12 @@ impl Worker {
                 {
                     orphans.reap_ended();
                 }
-                if is_running && suspension.is_found(now, clock) {
-                    // Nothing will resume the process, so waiting for its deadline is in vain.
+                if is_running && suspension.poll_is_suspended(now, clock) {
+                    // Nothing will resume the process, so there is no point in waiting for its
+                    // deadline.
                     leader.signal(Signal::KILL);
                     phase = Phase::Killed {
-                        until: now + PATIENCE,
+                        until: now + KILL_TIMEOUT,
                     };
                 }
                 let times_out = matches!(phase, Phase::Running { .. })
@@ -272,7 +277,8 @@ impl Worker {
                     phase = next;
                 }
                 if times_out && inspector.is_some() {
-                    // A process that the inspector has frozen could not use its grace period.
+                    // Resume the process that the inspector froze, so that it can use its grace
+                    // period.
                     leader.signal(Signal::CONT);
                 }
                 if ready.switch {
@@ -293,23 +299,30 @@ impl Worker {
             && leader.server.is_none()
             && let Phase::Terminating { until } = phase
         {
-            // The grace period is for the whole group, not the leader alone: a wrapper may end
-            // before the engine below it has printed everything. With our copies of the write ends
-            // closed, the pipes end with the last process of the group.
+            // The grace period applies to the whole group, because a wrapper may exit before the
+            // engine below it has printed everything. Once our copies of the write ends are closed,
+            // the pipes reach EOF when the group's last process exits.
             command.close_write_ends();
-            // Files have no such end, but the rest of the group are orphans now, and can be counted.
-            let goes_on = || {
+            // Files give no such signal, so check whether any of the group's processes, which are
+            // now orphans, are still running.
+            let is_group_alive = || {
                 files.is_some()
                     && orphans.is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
             };
-            stopped |= read_until(until, switch, &mut streams, &mut self.buffer, &goes_on);
+            stopped |= read_until(
+                until,
+                switch,
+                &mut streams,
+                &mut self.buffer,
+                &is_group_alive,
+            );
         }
-        // Only a test that ended by itself is to blame for the processes that outlive it.
+        // Only a test that exited by itself is blamed for the processes that outlive it.
         let left_behind = match orphans {
             Some((orphans, lease)) if ended && !timed_out && !stopped => orphans.left_by(lease),
             _ => Vec::new(),
         };
-        // The group is killed before the leader is reaped, while its number is still ours.
+        // Kill the group before reaping the leader, while its PID cannot be reused.
         leader.kill_group();
         let exit = if ended {
             drain(
@@ -347,17 +360,18 @@ impl Worker {
         ))
     }
 
-    /// Starts the process with its streams connected; `None` if the run was stopped before that was possible.
+    /// Starts the process with its streams connected; `None` if the run was stopped before that was
+    /// possible.
     fn start(
         &self,
         command: &mut Starter<'_, '_>,
         switch: &StopSwitch,
     ) -> Result<Option<Spawned>, SuperviseError> {
-        let pipes = patiently(switch, || command.connect(&self.null));
+        let pipes = retry_on_shortage(switch, || command.connect(&self.null));
         let Some([out, err]) = pipes.map_err(SuperviseError::Connect)? else {
             return Ok(None);
         };
-        let spawned = patiently(switch, || {
+        let spawned = retry_on_shortage(switch, || {
             let started = SystemTime::now();
             switch
                 .clock
@@ -375,7 +389,7 @@ impl Worker {
     }
 }
 
-/// Who looks at the processes of a command besides its worker: see [`Launch`].
+/// What else observes a command's processes, besides its worker. See [`Launch`].
 #[derive(Clone, Copy)]
 struct Observers<'a> {
     orphans: Option<(&'a Orphans, LeaseId)>,
@@ -387,9 +401,9 @@ struct Spawned {
     child: Pid,
     out: OutputSource,
     err: OutputSource,
-    /// The time just before its start, by the worker's clock ...
+    /// The time just before it started, on the worker's clock.
     begun: Instant,
-    /// ... and by the machine's.
+    /// The same time on the system clock.
     started: SystemTime,
 }
 
@@ -399,7 +413,8 @@ struct Spawned {
     reason = "returned once for each process, and nearly always the large variant"
 )]
 enum Supervised {
-    /// With the process, if it survived SIGKILL for longer than `PATIENCE`.
+    /// The process finished. Includes its PID if it survived SIGKILL for longer than
+    /// `KILL_TIMEOUT`.
     Ended(Ended, Option<Pid>),
     /// The run was stopped before the process could be started.
     Stopped,
@@ -412,7 +427,7 @@ enum SuperviseError {
     Follow(io::Error),
 }
 
-/// The phase of a process, with the time when it ends.
+/// The phase of a process's lifetime, with that phase's deadline.
 #[derive(Clone, Copy)]
 enum Phase {
     Running { deadline: Option<Instant> },
@@ -426,12 +441,13 @@ impl Phase {
         (
             Signal::KILL,
             Self::Killed {
-                until: now + PATIENCE,
+                until: now + KILL_TIMEOUT,
             },
         )
     }
 
-    /// Returns the signal to the group and the next phase, once this phase's time has passed.
+    /// Returns the signal to send to the group and the next phase, if this phase's deadline has
+    /// passed.
     fn overdue(self, now: Instant, Limits { grace, abort, .. }: Limits) -> Option<(Signal, Self)> {
         match self {
             Self::Running {
@@ -470,7 +486,8 @@ impl Phase {
     }
 }
 
-/// A child that has not been reaped. Even after an error, its group is killed and it is reaped.
+/// A child that has not been reaped. Dropping this kills its group and reaps it, even after an
+/// error.
 struct Leader<'a> {
     child: Option<Pid>,
     clock: &'a ProcessClock,
@@ -479,21 +496,22 @@ struct Leader<'a> {
 }
 
 impl Leader<'_> {
-    /// Signals the group, and the leader wherever it is.
+    /// Signals the group, and the leader even if it has left the group.
     fn signal(&self, signal: Signal) {
         if let Some(pid) = self.child {
             pause::signal(pid, signal);
         }
     }
 
-    /// Kills what is left of the group. An error means that nothing is left, or that this process may not kill it.
+    /// Kills what is left of the group. An error means that nothing is left, or that this process
+    /// may not kill it.
     fn kill_group(&self) {
         if let Some(pid) = self.child {
             let _ = kill_process_group(pid, Signal::KILL);
         }
     }
 
-    /// Takes the child, if it has not been reaped: from now on nothing here signals it.
+    /// Takes the child, if it has not been reaped. It is not signalled after this.
     fn take(&mut self) -> Option<Pid> {
         self.clock.forget();
         self.child.take()
@@ -535,21 +553,23 @@ pub(super) fn exit_from_status(status: ExitStatus) -> Exit {
         (Some(code), _) => Exit::Code(code),
         (None, signal) => {
             let signal = signal.unwrap_or(SIGKILL);
-            // macOS has other numbers for some signals, and results must mean the same everywhere.
+            // macOS numbers some signals differently, and results must mean the same everywhere.
             let named = signal_name(signal).and_then(Exit::from_signal_name);
             named.unwrap_or(Exit::Signal(signal))
         }
     }
 }
 
-/// How long the pipes are read after the leader's end. Only a grandchild that keeps writing makes it take this long.
-const DRAIN: Duration = Duration::from_millis(200);
+/// How long the pipes are drained after the leader exits. Only a grandchild that keeps writing
+/// makes it take this long.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a spawn is retried while the system is short of processes, memory or descriptors.
-const SHORTAGE: Duration = Duration::from_secs(10);
+const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Retries `attempt` while the system is short of something that ending processes give back (a test may have used it
-/// all), or while a process still has the program open for writing. Returns `None` if the switch was turned meanwhile.
-pub(super) fn patiently<T>(
+/// Retries `attempt` while the system is out of a resource that exiting processes release (a test
+/// may have exhausted it), or while a process still has the program open for writing. Returns
+/// `None` if the switch is raised in the meantime.
+pub(super) fn retry_on_shortage<T>(
     switch: &StopSwitch,
     mut attempt: impl FnMut() -> io::Result<T>,
 ) -> io::Result<Option<T>> {
@@ -560,7 +580,7 @@ pub(super) fn patiently<T>(
             Ok(done) => return Ok(Some(done)),
             Err(error) => error,
         };
-        let passing = matches!(
+        let is_transient = matches!(
             Errno::from_io_error(&error),
             Some(
                 Errno::AGAIN
@@ -571,7 +591,7 @@ pub(super) fn patiently<T>(
                     | Errno::INTR
             )
         );
-        if !passing || begun.elapsed() >= SHORTAGE {
+        if !is_transient || begun.elapsed() >= SHORTAGE_TIMEOUT {
             return Err(error);
         }
         let mut switch = [PollFd::from_borrowed_fd(switch.descriptor(), PollFlags::IN)];
@@ -582,21 +602,21 @@ pub(super) fn patiently<T>(
     }
 }
 
-/// What poll found.
+/// The descriptors that poll reported as ready.
 pub(super) struct Ready {
     pub ended: bool,
     pub switch: bool,
     pub streams: [bool; 2],
 }
 
-/// Waits until there is something to do, at most for `timeout`. If a signal interrupts that, polls without waiting.
+/// Waits up to `timeout` for an event. If interrupted by a signal, polls once more without waiting.
 pub(super) fn wait(
     end: Option<BorrowedFd<'_>>,
     switch: &StopSwitch,
     streams: &[Stream<'_>; 2],
     timeout: Option<Duration>,
 ) -> Result<Ready, Errno> {
-    // Each descriptor is listed once at most: of several entries for one, macOS answers only the last.
+    // List each descriptor at most once, because macOS only fills in the last of duplicate entries.
     let wanted = [
         end,
         Some(switch.descriptor()),
@@ -622,20 +642,21 @@ pub(super) fn wait(
     })
 }
 
-/// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile.
-/// Returns at once if the process must be killed.
+/// Reads until both pipes reach EOF and `is_group_alive` returns false, or until the deadline.
+/// Returns whether the run was stopped in the meantime. Returns immediately if the process must be
+/// killed.
 pub(super) fn read_until(
     until: Instant,
     switch: &StopSwitch,
     streams: &mut [Stream<'_>; 2],
     buffer: &mut [u8],
-    goes_on: &dyn Fn() -> bool,
+    is_group_alive: &dyn Fn() -> bool,
 ) -> bool {
     let mut stopped = false;
-    while streams.iter().any(|stream| stream.pipe().is_some()) || goes_on() {
+    while streams.iter().any(|stream| stream.pipe().is_some()) || is_group_alive() {
         let rest = until
             .saturating_duration_since(switch.clock.now())
-            .min(READ_FILES);
+            .min(FILE_POLL_INTERVAL);
         let Ok(ready) = wait(None, switch, streams, Some(rest)) else {
             break;
         };
@@ -654,7 +675,7 @@ pub(super) fn read_until(
     stopped
 }
 
-/// Reads once from each pipe that is ready, and what files have gained.
+/// Reads once from each ready pipe, and reads any new data from files.
 pub(super) fn read_ready(streams: &mut [Stream<'_>; 2], ready: [bool; 2], buffer: &mut [u8]) {
     for (stream, ready) in streams.iter_mut().zip(ready) {
         if ready {
@@ -671,7 +692,7 @@ pub(super) fn drain(
     streams: &mut [Stream<'_>; 2],
     buffer: &mut [u8],
 ) {
-    let until = Instant::now() + DRAIN;
+    let until = Instant::now() + DRAIN_TIMEOUT;
     let Ok(ready) = wait(Some(end), switch, streams, Some(Duration::ZERO)) else {
         return;
     };
@@ -685,7 +706,8 @@ pub(super) fn drain(
 }
 
 fn timespec(duration: Duration) -> Timespec {
-    // The poll of macOS takes milliseconds in 32 bits. Each caller waits again if it wakes too early.
+    // On macOS, poll takes a 32-bit millisecond timeout. Every caller waits again if it wakes too
+    // early.
     const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
     Timespec::try_from(duration.min(MAX_WAIT)).unwrap_or_default()
 }

@@ -31,17 +31,19 @@ use windows_sys::Win32::System::Threading::{
 /// The exit code of a process that was killed, as with V8's runner and `taskkill`.
 pub(super) const KILLED: u32 = 1;
 
-/// How long a process may outlive its test without being reported: a pipeline does not end all at once.
-const ENDING: Duration = Duration::from_millis(100);
+/// How long a process may outlive its test without being reported, since a pipeline's processes do
+/// not exit simultaneously.
+const EXIT_GRACE: Duration = Duration::from_millis(100);
 
 #[link(name = "ntdll")]
 unsafe extern "system" {
-    /// Resumes all threads of a process. The documented way needs the handle of its first thread, which std keeps
-    /// to itself, or else a list of all threads of the system.
+    /// Resumes all threads of a process. The documented alternative needs either the handle of its
+    /// first thread, which std does not expose, or a list of all threads on the system.
     fn NtResumeProcess(process: HANDLE) -> NTSTATUS;
 }
 
-/// A running command. All its processes end when this is dropped, and when this process ends in any way.
+/// A running command. All its processes are killed when this is dropped, or when this process exits
+/// for any reason.
 pub(super) struct Job {
     handle: OwnedHandle,
     pub(super) leader: Child,
@@ -50,14 +52,14 @@ pub(super) struct Job {
 impl Job {
     /// Starts a command in a new job.
     pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
-        // The second flag also holds for a test that allows dialogs again.
+        // The second flag applies even to a test that re-enables error dialogs.
         let handle = create_job(
             JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
         )?;
-        // Until the process is in this job, only the outer one can end it.
+        // Until the process is in this job, only the outer job can kill it.
         own_job();
-        // The process must be in the job before it can start others. In a group of its own, it does not get the
-        // user's Ctrl-C, which would look like a crash.
+        // Start suspended, so that the process is in the job before it can spawn others. A separate
+        // group keeps it from receiving the user's Ctrl-C, which would look like a crash.
         let mut leader = command
             .creation_flags(CREATE_SUSPENDED | CREATE_NEW_PROCESS_GROUP)
             .spawn()?;
@@ -78,7 +80,7 @@ impl Job {
         Ok(Self { handle, leader })
     }
 
-    /// Returns a function that waits for the end of the leader, for another thread.
+    /// Returns a function that blocks until the leader exits, to be called on another thread.
     pub(super) fn waiter(&self) -> io::Result<impl FnOnce() + use<>> {
         let leader = self.leader.as_handle().try_clone_to_owned()?;
         Ok(move || {
@@ -87,14 +89,17 @@ impl Job {
         })
     }
 
-    /// Returns the processes that go on although the leader has ended. Those that end within [`ENDING`] do not count.
+    /// Returns the processes that are still running after the leader exited, ignoring those that
+    /// exit within [`EXIT_GRACE`].
     pub(super) fn left_behind(&self) -> Vec<LeftBehind> {
-        let until = Instant::now() + ENDING;
+        let until = Instant::now() + EXIT_GRACE;
         let members = self.members().into_iter();
-        members.filter_map(|pid| going_on(pid, until)).collect()
+        members
+            .filter_map(|pid| still_running(pid, until))
+            .collect()
     }
 
-    /// Returns the ids of the first processes.
+    /// Returns the PIDs of up to `MAX_LEFT_BEHIND` processes in the job.
     fn members(&self) -> Vec<u32> {
         /// `JOBOBJECT_BASIC_PROCESS_ID_LIST`, with room for more than one id.
         #[derive(Default)]
@@ -109,8 +114,8 @@ impl Job {
         let size = size_of_val(&list) as u32;
         let job = self.handle.as_raw_handle();
         let class = JobObjectBasicProcessIdList;
-        // SAFETY: The handle is open, and the call writes at most `size` bytes. If there are more processes, it fails
-        // but fills the list.
+        // SAFETY: The handle is open, and the call writes at most `size` bytes. If there are more
+        // processes, it fails but fills the list.
         unsafe {
             QueryInformationJobObject(job, class, (&raw mut list).cast(), size, ptr::null_mut())
         };
@@ -126,11 +131,12 @@ impl Job {
         }
     }
 
-    /// Returns the leader's peak memory use. The system keeps it after the leader's end.
+    /// Returns the leader's peak memory use, which Windows retains after the leader exits.
     pub(super) fn memory(&self) -> Memory {
         let mut counters = PROCESS_MEMORY_COUNTERS::default();
         let size = size_of_val(&counters) as u32;
-        // SAFETY: The handle is open, and the call writes at most `size` bytes. If it fails, they stay zero.
+        // SAFETY: The handle is open, and the call writes at most `size` bytes. If it fails, they
+        // stay zero.
         unsafe { K32GetProcessMemoryInfo(self.leader.as_raw_handle(), &raw mut counters, size) };
         Memory {
             max_rss: counters.PeakWorkingSetSize as u64,
@@ -139,8 +145,8 @@ impl Job {
     }
 }
 
-/// Returns a process with its name, unless it ends by this time.
-fn going_on(pid: u32, until: Instant) -> Option<LeftBehind> {
+/// Returns a process with its name, unless it exits before `until`.
+fn still_running(pid: u32, until: Instant) -> Option<LeftBehind> {
     // SAFETY: The call takes no pointer.
     let raw = unsafe {
         OpenProcess(
@@ -163,7 +169,7 @@ fn going_on(pid: u32, until: Instant) -> Option<LeftBehind> {
         .file_name()?
         .to_string_lossy()
         .into_owned();
-    // The system starts this one for a program that has no console yet.
+    // Windows starts conhost.exe for any program that has no console yet.
     (name != "conhost.exe").then_some(LeftBehind { name, pid })
 }
 
@@ -177,7 +183,8 @@ fn program_of(process: &OwnedHandle) -> Option<PathBuf> {
     (found != 0).then(|| String::from_utf16_lossy(&path[..length as usize]).into())
 }
 
-/// Keeps a crash or a missing library from opening a dialog, at which a test would hang. Children inherit this.
+/// Prevents a crash or a missing library from opening a dialog, which would hang the test. Children
+/// inherit this.
 pub(super) fn forbid_dialogs() {
     // SAFETY: The call takes no pointer.
     unsafe {
@@ -185,9 +192,10 @@ pub(super) fn forbid_dialogs() {
     };
 }
 
-/// Returns the job of this process itself, which kills all that it has started when it ends. The first call enters it.
+/// Returns this process's job, which kills everything that it started when it exits. The first call
+/// enters the job.
 fn own_job() -> Option<&'static OwnedHandle> {
-    // A process cannot leave a job, so there is one for its whole life.
+    // A process cannot leave a job, so one is kept for its whole lifetime.
     static JOB: OnceLock<Option<OwnedHandle>> = OnceLock::new();
     let enter = || {
         let job = create_job(JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)?;
@@ -239,7 +247,8 @@ fn set_limits(job: &OwnedHandle, flags: JOB_OBJECT_LIMIT) -> io::Result<()> {
     limits.BasicLimitInformation.LimitFlags = flags;
     let size = size_of_val(&limits) as u32;
     let class = JobObjectExtendedLimitInformation;
-    // SAFETY: The handle is open, and `limits` has the type and the size that this class of information needs.
+    // SAFETY: The handle is open, and `limits` has the type and the size that this class of
+    // information needs.
     match unsafe {
         SetInformationJobObject(job.as_raw_handle(), class, (&raw const limits).cast(), size)
     } {

@@ -1,7 +1,7 @@
-//! Processes on Windows. Each command runs in a [job](job::Job), which makes a reaper needless.
+//! Processes on Windows. Each command runs in a [job](job::Job), so no reaper is needed.
 //!
-//! Windows cannot pause a run, fork, or keep an engine warm. The items for these say so, and their callers
-//! go on without them.
+//! Windows cannot pause a run, fork, or keep an engine warm. The corresponding items are stubs, and
+//! their callers continue without those features.
 
 mod job;
 mod worker;
@@ -24,10 +24,10 @@ use super::{
 /// Leaves a command as it is: its [job](job::Job) gives it a group.
 pub(super) fn lead_group(_: &mut Command, _name: &OsStr, _: Wiring<'_>) {}
 
-/// Does nothing: the exit code of a child cannot get lost.
+/// Does nothing: on Windows, a child's exit code cannot be lost.
 ///
 /// # Errors
-/// None on this system.
+/// Never fails on this platform.
 pub fn keep_child_status() -> io::Result<()> {
     Ok(())
 }
@@ -35,7 +35,7 @@ pub fn keep_child_status() -> io::Result<()> {
 /// The clock of a worker, which is never paused.
 pub(super) struct ProcessClock;
 
-/// A process that goes on, since it cannot be paused.
+/// A stub: the process keeps running, since it cannot be paused.
 pub struct PausedProcess<'a>(PhantomData<&'a ()>);
 
 impl ProcessClock {
@@ -48,7 +48,7 @@ impl ProcessClock {
     }
 }
 
-/// A process that serves many tests. There is none.
+/// Uninhabited, since Windows has no persistent processes.
 pub enum PersistentProcess {}
 
 #[expect(missing_docs, reason = "see the docs for Linux")]
@@ -119,7 +119,7 @@ pub(super) mod preparation {
     }
 }
 
-/// A reaper that is never started: the system ends the jobs of a process that is killed.
+/// A stub reaper that is never started, since Windows terminates the jobs of a killed process.
 #[expect(missing_docs, reason = "see the docs for Linux")]
 pub mod reaper {
     use std::process::ExitCode;

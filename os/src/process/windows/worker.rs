@@ -1,5 +1,5 @@
-//! The loop that supervises one process. Windows cannot wait for pipes and a process at once, so threads wait for each
-//! and send [`News`] to the worker.
+//! The loop that supervises one process. Windows cannot wait on pipes and a process simultaneously,
+//! so a thread waits on each and sends a [`ThreadEvent`] to the worker.
 
 use std::io::{self, PipeReader, Read};
 use std::path::{Path, PathBuf};
@@ -13,24 +13,24 @@ use tempfile::NamedTempFile;
 
 use super::job::{Job, KILLED, forbid_dialogs};
 use crate::process::output::{LongReader, OutputSource, Stream};
-use crate::process::worker::{BUFFER, PATIENCE, READ_FILES};
+use crate::process::worker::{BUFFER, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring,
 };
 
-/// What a thread has found.
-enum News {
+/// An event from one of the waiting threads.
+enum ThreadEvent {
     /// Bytes from the stream with this index.
     Printed(usize, Vec<u8>),
-    /// The leader has ended.
+    /// The leader has exited.
     Ended,
 }
 
-/// A runner of processes, one at a time.
+/// Runs processes one at a time.
 pub struct Worker {
     /// Whether to measure the memory use of processes.
     pub(crate) measures: bool,
-    /// Whether others may look at what processes print.
+    /// Whether process output is published live.
     pub(crate) is_viewed: bool,
     buffer: Box<[u8]>,
 }
@@ -39,7 +39,7 @@ impl Worker {
     /// Creates a worker.
     ///
     /// # Errors
-    /// None on this system.
+    /// Never fails on this platform.
     pub fn new() -> io::Result<Self> {
         forbid_dialogs();
         Ok(Self {
@@ -49,10 +49,11 @@ impl Worker {
         })
     }
 
-    /// Runs one command to its end. `long` reads standard output and standard error if they are longer than the cap.
+    /// Runs one command to completion. `long` receives standard output and standard error if they
+    /// exceed the cap.
     ///
     /// # Errors
-    /// [`ProcessError`] if it cannot be started or followed.
+    /// [`ProcessError`] if the command cannot be started or monitored.
     pub fn run(
         &mut self,
         launcher: &Launcher,
@@ -75,7 +76,7 @@ impl Worker {
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
         let job = Job::spawn(&mut command).map_err(|source| launcher.explain(&program, source))?;
-        // The command holds write ends, with which a pipe would never end.
+        // The command holds the write ends, which would keep the pipes from reaching EOF.
         drop(command);
         self.supervise(
             job,
@@ -95,12 +96,12 @@ impl Worker {
         mut streams: [Stream<'_>; 2],
         limits: Limits,
         switch: &StopSwitch,
-        names_leftovers: bool,
+        reports_leftovers: bool,
     ) -> io::Result<Ended> {
         let started = SystemTime::now();
         let begun = Instant::now();
-        // With so little room, a test that prints much waits for its judge.
-        let (sender, news) = mpsc::sync_channel(2);
+        // The small capacity applies backpressure, so a test that prints a lot waits for its judge.
+        let (sender, events) = mpsc::sync_channel(2);
         if let Some(pipe) = one_pipe {
             start_reading(pipe, 0, sender.clone())?;
         }
@@ -109,19 +110,20 @@ impl Worker {
         let mut timed_out = false;
         let mut stopped = false;
         let mut left_behind = Vec::new();
-        // The age of the job when it was killed: at the leader's end, at the time limit, or on request.
+        // The age of the job when it was killed: at the leader's exit, at the timeout, or on
+        // request.
         let mut killed = None;
         loop {
             let rest = match killed {
                 None => limits.timeout.saturating_sub(begun.elapsed()),
-                Some(_) => READ_FILES,
+                Some(_) => FILE_POLL_INTERVAL,
             };
             let mut has_ended = false;
-            match news.recv_timeout(rest.min(READ_FILES)) {
-                Ok(News::Printed(index, bytes)) => streams[index].add(&bytes),
-                Ok(News::Ended) => has_ended = true,
+            match events.recv_timeout(rest.min(FILE_POLL_INTERVAL)) {
+                Ok(ThreadEvent::Printed(index, bytes)) => streams[index].add(&bytes),
+                Ok(ThreadEvent::Ended) => has_ended = true,
                 Err(RecvTimeoutError::Timeout) => {}
-                // The leader has ended, and no process has a pipe any more.
+                // The leader has exited, and no process holds a pipe any more.
                 Err(RecvTimeoutError::Disconnected) => break,
             }
             for stream in &mut streams {
@@ -129,14 +131,14 @@ impl Worker {
             }
             let age = begun.elapsed();
             match killed {
-                Some(killed) if age > killed + PATIENCE => break,
+                Some(killed) if age > killed + KILL_TIMEOUT => break,
                 Some(_) => {}
                 None => {
-                    // The news of the end may still be waiting behind output.
+                    // The exit event may still be queued behind output.
                     has_ended |= age >= limits.timeout && job.leader.try_wait()?.is_some();
                     timed_out = !has_ended && age >= limits.timeout;
                     stopped = !has_ended && switch.stage() > StopStage::Run;
-                    if has_ended && names_leftovers {
+                    if has_ended && reports_leftovers {
                         left_behind = job.left_behind();
                     }
                     if has_ended || timed_out || stopped {
@@ -173,7 +175,8 @@ impl Worker {
     }
 }
 
-/// Sets the outputs of a command. Returns those that no thread has to read, and the pipe of [`Wiring::OnePipe`].
+/// Connects a command's outputs. Returns the sources that need no reader thread, and the pipe for
+/// [`Wiring::OnePipe`].
 fn connect(
     command: &mut Command,
     wiring: Wiring<'_>,
@@ -192,19 +195,20 @@ fn connect(
             let dir = path.parent().unwrap_or(Path::new("."));
             let out = NamedTempFile::new_in(dir)?;
             let err = NamedTempFile::new_in(dir)?;
-            // The test gets handles of its own, whose positions our reads do not move.
+            // Give the test separate handles, so that our reads do not move its file positions.
             command.stdout(out.reopen()?).stderr(err.reopen()?);
             Ok((
                 [out, err].map(|file| OutputSource::File(file.into_file())),
                 None,
             ))
         }
-        Wiring::Terminal(_) => Err(io::Error::other("tests get no terminal on Windows")),
+        Wiring::Terminal(_) => Err(io::Error::other("tests cannot use a terminal on Windows")),
     }
 }
 
-/// Starts a thread for the leader's end and one for each pipe. They end with the processes of the job.
-fn start_threads(job: &mut Job, sender: SyncSender<News>) -> io::Result<()> {
+/// Starts one thread to wait for the leader, and one per pipe. They finish when the job's processes
+/// exit.
+fn start_threads(job: &mut Job, sender: SyncSender<ThreadEvent>) -> io::Result<()> {
     if let Some(pipe) = job.leader.stdout.take() {
         start_reading(pipe, 0, sender.clone())?;
     }
@@ -214,7 +218,7 @@ fn start_threads(job: &mut Job, sender: SyncSender<News>) -> io::Result<()> {
     let wait = job.waiter()?;
     thread::Builder::new().name("wait".into()).spawn(move || {
         wait();
-        let _ = sender.send(News::Ended);
+        let _ = sender.send(ThreadEvent::Ended);
     })?;
     Ok(())
 }
@@ -222,7 +226,7 @@ fn start_threads(job: &mut Job, sender: SyncSender<News>) -> io::Result<()> {
 fn start_reading(
     mut pipe: impl Read + Send + 'static,
     index: usize,
-    sender: SyncSender<News>,
+    sender: SyncSender<ThreadEvent>,
 ) -> io::Result<()> {
     thread::Builder::new()
         .name("output".into())
@@ -230,7 +234,7 @@ fn start_reading(
             let mut buffer = vec![0; BUFFER];
             while let Ok(count @ 1..) = pipe.read(&mut buffer) {
                 if sender
-                    .send(News::Printed(index, buffer[..count].to_vec()))
+                    .send(ThreadEvent::Printed(index, buffer[..count].to_vec()))
                     .is_err()
                 {
                     return;

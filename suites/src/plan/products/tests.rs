@@ -226,7 +226,7 @@ fn endless_rounds_of_one_seed_differ_in_their_numbers_alone() {
 }
 
 #[test]
-fn what_no_id_has_room_for_is_refused() {
+fn more_rounds_than_an_id_can_hold_are_rejected() {
     let root = root();
     let one = || tree(root.path(), "release");
     let refused = |trees, repeats| Products::new(trees, repeats).unwrap_err();

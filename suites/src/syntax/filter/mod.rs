@@ -1,4 +1,5 @@
-//! The language of `--filter`: expressions that select tests, such as `suite(mjsunit) and not (slow or heavy)`.
+//! The language of `--filter`: expressions that select tests, such as
+//! `suite(mjsunit) and not (slow or heavy)`.
 //!
 //! ```text
 //! expression = term { ("or" | "|") term }
@@ -31,7 +32,8 @@ pub struct TestFilter {
     pub expr: FilterExpr,
 }
 
-/// Why the value of a `--filter` cannot be used: the message, and the expression with a caret below the place.
+/// An invalid `--filter`: the message, followed by the expression with a caret under the offending
+/// position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct FilterError(String);
@@ -42,7 +44,8 @@ impl TestFilter {
         &self.text
     }
 
-    /// Returns the error for something at a byte offset of the text. `more`: further lines for the user.
+    /// Returns an error at a byte offset of the expression. `more` contains additional lines for
+    /// the user.
     pub fn error(&self, at: usize, message: impl Into<String>, more: Vec<String>) -> FilterError {
         let mut error = located(Problem::new(at, message), &self.text);
         for line in more {
@@ -76,16 +79,16 @@ pub enum FilterExpr {
     Is(Predicate),
     /// All other tests.
     Not(Box<FilterExpr>),
-    /// Tests that each of these selects; two or more.
+    /// Tests selected by all of two or more expressions.
     And(Vec<FilterExpr>),
-    /// Tests that any of these selects; two or more.
+    /// Tests selected by any of two or more expressions.
     Or(Vec<FilterExpr>),
 }
 
-/// A property of tests, and where the expression asks for it.
+/// A test property, with its position in the expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Predicate {
-    /// The byte offset of the argument, or of the word if there is none.
+    /// The byte offset of the argument, or of the keyword if there is no argument.
     pub at: usize,
     /// The property.
     pub property: TestProperty,
@@ -94,31 +97,32 @@ pub struct Predicate {
 /// A property that a test has or lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TestProperty {
-    /// `suite(NAME)`: it is in such a suite.
+    /// `suite(NAME)`: the test's suite matches.
     Suite(NamePattern),
-    /// `name(PATTERN)`: its name matches, with or without the suite.
+    /// `name(PATTERN)`: the test's name matches, with or without the suite.
     Name(NamePattern),
-    /// `name(/REGEX/)`: a part of its name within the suite matches.
+    /// `name(/REGEX/)`: a substring of the test's name within its suite matches.
     NameRegex(NameRegex),
-    /// `variant(NAME)`: it runs in such a variant.
+    /// `variant(NAME)`: the test runs in a matching variant.
     Variant(NamePattern),
-    /// `slow`: it is marked SLOW.
+    /// `slow`: the test is marked SLOW.
     Slow,
-    /// `heavy`: it is marked HEAVY.
+    /// `heavy`: the test is marked HEAVY.
     Heavy,
-    /// `expected(OUTCOME)`: this is one of its expected outcomes.
+    /// `expected(OUTCOME)`: the test's expected outcomes include this one.
     Expected(Outcome),
-    /// `failed(last)`: it failed or was flaky when it last ran.
+    /// `failed(last)`: the test failed or was flaky when it last ran.
     FailedLast,
-    /// `changed(REF)`: its files differ from those of this revision.
+    /// `changed(REF)`: the test's files have changed since this revision.
     Changed(String),
 }
 
 impl FilterExpr {
-    /// Returns whether a test is selected. `has` tells whether it has a property, or `None` if that is not known yet; the
-    /// result is `None` if it depends on such a property.
+    /// Returns whether a test is selected. `has` returns whether the test has a property, or `None`
+    /// if that is not known yet. The result is `None` if it depends on such a property.
     pub fn selects(&self, has: &impl Fn(&TestProperty) -> Option<bool>) -> Option<bool> {
-        // Returns the value that decides, else `None` if any part is unknown, else the other value.
+        // Three-valued logic: one part with the decisive value settles the result, even if other
+        // parts are unknown.
         let decided = |parts: &[Self], decisive: bool| {
             let mut result = Some(!decisive);
             for part in parts {
@@ -138,8 +142,7 @@ impl FilterExpr {
         }
     }
 
-    /// Returns the predicates, in the order in which they are written. With each comes whether tests must fulfil it, rather
-    /// than not.
+    /// Returns the predicates in source order, each with its polarity: `false` if it is negated.
     pub fn predicates(&self) -> Vec<(&Predicate, bool)> {
         match self {
             Self::Is(predicate) => vec![(predicate, true)],
@@ -153,7 +156,7 @@ impl FilterExpr {
     }
 }
 
-/// Prints the expression with as few brackets as it needs. It is read back as the same expression.
+/// Prints the expression with minimal parentheses. The output parses back to the same expression.
 impl fmt::Display for FilterExpr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let joined = |f: &mut fmt::Formatter<'_>,

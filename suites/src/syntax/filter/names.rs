@@ -7,24 +7,25 @@ use regex::Regex;
 
 use crate::syntax::glob::Glob;
 
-/// A name, or a pattern of names as TESTS have it: `?` and `[` are special only beside a `*`.
+/// A name or a glob, with the same syntax as TESTS: `?` and `[` are special only if there is also a
+/// `*`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NamePattern {
-    /// This name alone.
+    /// Exactly this name.
     Exact(String),
     /// All names that match.
     Glob {
         /// The pattern as written.
         text: String,
-        /// The pattern.
+        /// The compiled pattern.
         glob: Glob,
-        /// The part before the first slash, which a suite may match.
+        /// The part before the first slash, which is matched against the suite.
         suite: Option<Glob>,
     },
 }
 
 impl NamePattern {
-    /// Reads a name or a pattern.
+    /// Parses a name or a pattern.
     pub fn new(text: &str) -> Self {
         if !text.contains('*') {
             return Self::Exact(text.to_owned());
@@ -44,7 +45,7 @@ impl NamePattern {
         }
     }
 
-    /// True if the whole name matches.
+    /// Returns whether the whole name matches.
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Self::Exact(text) => text == name,
@@ -52,7 +53,7 @@ impl NamePattern {
         }
     }
 
-    /// True if a test's name matches, with or without its suite.
+    /// Returns whether a test's name matches, with or without its suite.
     pub fn matches_test(&self, suite: &str, name: &str) -> bool {
         let with_suite = || suite.chars().chain(['/']).chain(name.chars());
         self.matches(name)
@@ -75,7 +76,7 @@ impl NamePattern {
 impl fmt::Display for NamePattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            // A star would make it a pattern.
+            // Unquoted, a star would turn the name into a pattern.
             Self::Exact(text) if text.contains('*') => f.write_str(&quote(text)),
             Self::Exact(text) => f.write_str(&argument(text)),
             Self::Glob { text, .. } => f.write_str(text),
@@ -83,7 +84,7 @@ impl fmt::Display for NamePattern {
     }
 }
 
-/// Returns a text as an argument must have it: in quotes if it would be read as something else.
+/// Formats a string as an argument, quoting it if it would otherwise be parsed differently.
 pub(super) fn argument(text: &str) -> String {
     let is_bare = !text.starts_with(['"', '/'])
         && !text.is_empty()
@@ -97,7 +98,7 @@ pub(super) fn argument(text: &str) -> String {
     }
 }
 
-/// Returns the byte offset of the first closing bracket that has no opening one in this text.
+/// Returns the byte offset of the first unmatched closing parenthesis.
 pub(super) fn closing(text: &str) -> Option<usize> {
     let mut open = 0_usize;
     for (at, c) in text.char_indices() {
@@ -116,13 +117,13 @@ pub(super) fn closing(text: &str) -> Option<usize> {
 pub struct NameRegex(Regex);
 
 impl NameRegex {
-    /// Reads a regular expression.
+    /// Compiles a regular expression.
     ///
     /// # Errors
-    /// What is wrong with it, and the byte offset.
+    /// Returns the byte offset and a description of the error.
     pub fn new(text: &str) -> Result<Self, (usize, String)> {
         Regex::new(text).map(Self).map_err(|error| {
-            // Only the parser of the syntax tells where an error is.
+            // Only `regex_syntax` reports the position of an error.
             match regex_syntax::ast::parse::Parser::new().parse(text) {
                 Err(error) => (error.span().start.offset, error.kind().to_string()),
                 Ok(_) => {
@@ -134,7 +135,7 @@ impl NameRegex {
         })
     }
 
-    /// True if any part of the name matches.
+    /// Returns whether any part of the name matches.
     pub fn matches(&self, name: &str) -> bool {
         self.0.is_match(name)
     }

@@ -8,10 +8,10 @@ use super::names::{NamePattern, NameRegex, closing};
 use super::{FilterExpr, Predicate, TestProperty};
 use crate::syntax::python::Problem;
 
-/// The maximum number of brackets and `not`s around a condition.
+/// The maximum nesting depth of parentheses and `not`s.
 const MAX_DEPTH: usize = 64;
 
-/// The conditions, as messages list them.
+/// The conditions, each with the usage shown in error messages.
 const CONDITIONS: [(&str, &str); 8] = [
     ("suite", "suite(NAME)"),
     ("name", "name(PATTERN)"),
@@ -31,10 +31,10 @@ const OUTCOMES: [Outcome; 4] = [
     Outcome::Timeout,
 ];
 
-/// Parses a text as one expression.
+/// Parses a string as a single expression.
 ///
 /// # Errors
-/// The first thing that is wrong, with its position.
+/// The first syntax error, with its position.
 pub(super) fn parse(text: &str) -> Result<FilterExpr, Problem> {
     let mut parser = FilterParser {
         text,
@@ -51,12 +51,12 @@ pub(super) fn parse(text: &str) -> Result<FilterExpr, Problem> {
 
 struct FilterParser<'a> {
     text: &'a str,
-    /// The byte offset of what comes next.
+    /// The byte offset of the next character.
     at: usize,
     depth: usize,
 }
 
-/// The text between the brackets of a condition.
+/// The argument between the parentheses of a condition.
 enum Argument<'a> {
     Bare(&'a str),
     Quoted(String),
@@ -72,7 +72,7 @@ impl<'a> FilterParser<'a> {
         Problem::new(self.at, message)
     }
 
-    /// Skips blanks and returns the character after them.
+    /// Skips whitespace and returns the next character without consuming it.
     fn next_char(&mut self) -> Option<char> {
         let rest = self.rest();
         self.at += rest.len() - rest.trim_start().len();
@@ -85,7 +85,7 @@ impl<'a> FilterParser<'a> {
         found
     }
 
-    /// Returns the word that comes next, which may be empty.
+    /// Returns the next word, which may be empty, without consuming it.
     fn word(&mut self) -> &'a str {
         self.next_char();
         let rest = self.rest();
@@ -99,7 +99,7 @@ impl<'a> FilterParser<'a> {
         found
     }
 
-    /// Takes an operator if it comes next: a word, or a sign that may be doubled.
+    /// Consumes the operator if it is next: either the keyword or the symbol, which may be doubled.
     fn operator(&mut self, word: &str, sign: char) -> bool {
         if self.take(sign) {
             self.at += usize::from(self.rest().starts_with(sign));
@@ -129,7 +129,7 @@ impl<'a> FilterParser<'a> {
         let start = self.at;
         if self.depth > MAX_DEPTH {
             return Err(self.problem(format!(
-                "more than {MAX_DEPTH} brackets and 'not's within one another"
+                "more than {MAX_DEPTH} brackets and 'not's are nested"
             )));
         }
         self.depth += 1;
@@ -170,7 +170,7 @@ impl<'a> FilterParser<'a> {
             }
         };
         if self.next_char() == Some('(') {
-            return Err(self.problem(format!("'{word}' has no argument")));
+            return Err(self.problem(format!("'{word}' takes no argument")));
         }
         Ok(Predicate { at, property })
     }
@@ -192,7 +192,7 @@ impl<'a> FilterParser<'a> {
         ))
     }
 
-    /// Reads an argument in its brackets. Returns it with its position.
+    /// Parses a parenthesised argument, and returns it with its position.
     fn argument(&mut self, form: &str) -> Result<(usize, Argument<'a>), Problem> {
         self.next_char();
         let open = self.at;
@@ -246,7 +246,7 @@ fn joined(mut parts: Vec<FilterExpr>, join: fn(Vec<FilterExpr>) -> FilterExpr) -
     }
 }
 
-/// Returns the byte offset of the first slash without a backslash before it.
+/// Returns the byte offset of the first unescaped slash.
 fn slash(text: &str) -> Option<usize> {
     let mut escaped = false;
     text.char_indices().find_map(|(at, c)| {
@@ -256,7 +256,7 @@ fn slash(text: &str) -> Option<usize> {
     })
 }
 
-/// Returns the property that a function asks for.
+/// Returns the property that `function(argument)` tests for.
 fn property(function: &str, at: usize, argument: Argument<'_>) -> Result<TestProperty, Problem> {
     let name = match argument {
         Argument::Regex(text) if function == "name" => {

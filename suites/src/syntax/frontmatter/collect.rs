@@ -6,19 +6,19 @@ use saphyr_parser::{Event as Parsed, Parser, ScalarStyle};
 
 use super::{Fields, LineError, MAX_DEPTH, Negative, Quirks};
 
-/// Collects the keys of [`Fields`] from events.
+/// Builds [`Fields`] from events.
 pub struct Collector {
     quirks: Quirks,
     /// The fields found so far.
     pub fields: Fields,
-    /// The open collections, outermost first: the top mapping and those inside it.
+    /// The open collections, outermost first, starting with the top-level mapping.
     open: Vec<Collection>,
     /// One entry per open mapping: the key whose value comes next, or `None` if a key comes next.
     keys: Vec<Option<String>>,
 }
 
 impl Collector {
-    /// Returns a collector without any fields.
+    /// Creates an empty collector.
     pub fn new(quirks: Quirks) -> Self {
         Self {
             quirks,
@@ -31,7 +31,8 @@ impl Collector {
     /// Processes the next event.
     ///
     /// # Errors
-    /// A key of [`Fields`] with a value of the wrong kind, a document that is not a mapping, or too much nesting.
+    /// A known key has a value of the wrong type, the document is not a mapping, or it is nested
+    /// too deeply.
     pub fn event(&mut self, event: Event<'_>, line: usize) -> Result<(), LineError> {
         match event {
             Event::Text { text, null } => self.scalar(&text, null, line),
@@ -46,7 +47,7 @@ impl Collector {
         }
     }
 
-    /// Returns the key of the top mapping whose value comes next or is open.
+    /// Returns the top-level key whose value is being parsed.
     fn top(&self) -> Option<&str> {
         self.keys.first()?.as_deref()
     }
@@ -59,7 +60,8 @@ impl Collector {
             (MAX_DEPTH.., _) => {
                 return Err((line, format!("it is nested more than {MAX_DEPTH} deep")));
             }
-            // A key that is itself a collection is not a known key.
+            // A key that is itself a collection cannot be a known key, so record it as an empty
+            // one.
             (_, _) if self.waits_for_key() => self.set_key(String::new()),
             _ => {}
         }
@@ -109,7 +111,8 @@ impl Collector {
 
     fn scalar(&mut self, text: &str, null: bool, line: usize) -> Result<(), LineError> {
         if self.open.is_empty() {
-            // An empty text is not a YAML document. A single scalar is a document, but not a frontmatter.
+            // Empty input has no YAML document, which is fine. A lone scalar is a document, but not
+            // valid frontmatter.
             return if null {
                 Ok(())
             } else {
@@ -154,7 +157,8 @@ impl Collector {
                         phase: None,
                     });
                 }
-                // Only YAML has a notation for null.
+                // V8's line-based parser has no notion of null, so only YAML may leave the value
+                // empty.
                 let is_nothing = null && !self.quirks.lines;
                 return if is_type || is_nothing {
                     Ok(())
@@ -186,7 +190,7 @@ impl Collector {
         Ok(())
     }
 
-    /// Returns the error for a `negative` of the wrong kind.
+    /// Returns the error for a `negative` of the wrong type.
     fn wrong_negative(&self) -> String {
         let why = if self.quirks.lines {
             "has no type"
@@ -201,14 +205,14 @@ fn is_list(key: &str) -> bool {
     matches!(key, "flags" | "features" | "includes")
 }
 
-/// A part of a document. Events come in document order.
+/// A parser event. Events are emitted in document order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event<'a> {
     /// A scalar, which may be a key.
     Text {
         /// The text, without quotation marks.
         text: Cow<'a, str>,
-        /// True if the scalar means null.
+        /// Whether the scalar means null.
         null: bool,
     },
     /// The start of a collection.
@@ -220,21 +224,22 @@ pub enum Event<'a> {
 /// A kind of collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Collection {
-    /// Keys and values in turn.
+    /// Alternating keys and values.
     Mapping,
     /// A list of values.
     Sequence,
 }
 
-/// Receives each event, with the number of its line.
+/// A callback that receives each event with its line number.
 pub type Emit<'a> = &'a mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>;
 
-/// Passes the events of a document to `take`, each with its line.
+/// Passes the events of a YAML document to `emit`, each with its line number.
 ///
 /// # Errors
-/// Invalid YAML, aliases, and the errors of `take`.
+/// Invalid YAML, aliases, and any error from `emit`.
 pub fn emit_yaml_events(text: &str, emit: Emit<'_>) -> Result<(), LineError> {
-    // Pulls events one by one: the parser's own functions for loading a document recurse as deep as the document nests.
+    // Pull events one at a time, because the parser's loading functions recurse as deeply as the
+    // document nests.
     for event in Parser::new_from_str(text) {
         let (event, span) =
             event.map_err(|error| (error.marker().line(), error.info().to_owned()))?;

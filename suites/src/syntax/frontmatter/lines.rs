@@ -1,6 +1,7 @@
-//! Reads frontmatter as V8's reader does, line by line.
+//! Parses frontmatter line by line, like V8's parser.
 //!
-//! Follows test262-harness-py's `parseTestRecord.py` and `_monkeyYaml.py`: V8's expectations are based on that reader.
+//! Follows test262-harness-py's `parseTestRecord.py` and `_monkeyYaml.py`, because V8's
+//! expectations are based on that parser.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,11 +9,11 @@ use std::collections::BTreeMap;
 use super::collect::{Collection, Emit, Event};
 use super::{LineError, MAX_DEPTH};
 
-/// Passes the events of a document to `take`, each with the line of its key. If a key has several values, the last one
-/// counts.
+/// Passes the events of a document to `emit`, each with the line number of its key. If a key is
+/// repeated, the last value wins.
 ///
 /// # Errors
-/// A line that is neither `key: value` nor the continuation of one, and the errors of `take`.
+/// A line that is neither `key: value` nor a continuation line, and any error from `emit`.
 pub fn emit_events(text: &str, emit: Emit<'_>) -> Result<(), LineError> {
     // Lines may end in \r alone.
     let text = text.replace("\r\n", "\n");
@@ -30,7 +31,7 @@ pub fn emit_events(text: &str, emit: Emit<'_>) -> Result<(), LineError> {
     })
 }
 
-/// Passes the events of a mapping that begins at `line` to `take`.
+/// Passes the events of a mapping that starts at `line` to `emit`.
 fn mapping(
     entries: &BTreeMap<String, Field>,
     line: usize,
@@ -71,7 +72,7 @@ enum LineValue {
     Dict(BTreeMap<String, Field>),
 }
 
-/// A value with the line of its key, from 1.
+/// A value with the 1-based line number of its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Field {
     line: usize,
@@ -88,7 +89,7 @@ impl<'a> LineReader<'a> {
         self.lines.get(self.next).copied()
     }
 
-    /// Reads `key: value` lines that all begin with this indentation.
+    /// Parses consecutive `key: value` lines with this indentation.
     fn dict(&mut self, indent: &str, depth: usize) -> Result<BTreeMap<String, Field>, LineError> {
         if depth > MAX_DEPTH {
             return Err((
@@ -110,7 +111,7 @@ impl<'a> LineReader<'a> {
                 entries.insert(key.clone(), Field { line, value });
                 last = Some(key);
             } else {
-                // A line without a colon continues the text of the key before it.
+                // A line without a colon continues the value of the previous key.
                 match last.as_ref().and_then(|key| entries.get_mut(key)) {
                     Some(Field {
                         value: LineValue::Text(text),
@@ -171,7 +172,8 @@ impl<'a> LineReader<'a> {
             if indent.is_some_and(|indent| leading < indent) {
                 break;
             }
-            // The list may be indented as little as its key. The next key then ends it.
+            // List items may have the same indentation as their key, in which case the next key
+            // ends the list.
             let Some(item) = list_item(line) else {
                 if leading == 0 {
                     break;
@@ -185,9 +187,9 @@ impl<'a> LineReader<'a> {
         Ok(items)
     }
 
-    /// Reads lines that are indented at least as far as the first; their text is for human readers. If the first line
-    /// is not indented, because it is blank for example, the block includes everything that follows, even keys: V8's
-    /// reader does the same.
+    /// Parses a block of prose: the lines that are indented at least as far as the first. If the
+    /// first line is not indented, for example because it is blank, the block swallows everything
+    /// that follows, even keys. V8's parser does the same.
     fn block(&mut self) -> String {
         let mut text = String::new();
         let indent = self.peek().map_or(0, leading_spaces);

@@ -1,7 +1,7 @@
 //! The frontmatter of test262's tests: keys and values between `/*---` and `---*/`.
 //!
-//! The text is read as YAML, or as the lines that V8's reader takes for YAML. Both readers emit the
-//! same events, from which the [`Fields`] are collected.
+//! Frontmatter is parsed either as YAML or with V8's line-based approximation of YAML. Both parsers
+//! emit the same events, from which the [`Fields`] are collected.
 
 use std::path::{Component, Path};
 
@@ -11,11 +11,11 @@ use memchr::{memchr_iter, memmem};
 pub(crate) mod collect;
 mod lines;
 
-/// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
+/// Parses the frontmatter in a test's source. Returns empty fields if there is none.
 ///
 /// # Errors
-/// [`FrontmatterError`]: the frontmatter has no end, cannot be parsed, or one of the keys in [`Fields`] has a value of
-/// the wrong kind.
+/// [`FrontmatterError`]: the frontmatter is unterminated or malformed, or one of the keys in
+/// [`Fields`] has a value of the wrong type.
 pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
     const OPEN: &[u8] = b"/*---";
     const CLOSE: &[u8] = b"---*/";
@@ -60,10 +60,11 @@ pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
     Ok(fields)
 }
 
-/// The deepest nesting of values. test262's own values nest once.
+/// The maximum nesting depth of values. test262 itself nests only one level deep.
 pub(super) const MAX_DEPTH: usize = 16;
 
-/// The keys of a frontmatter that running and sorting a test need. `N` is the type that a reader gives to `negative`.
+/// The frontmatter keys needed to run and classify a test. `N` is the caller's representation of
+/// `negative`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fields<N = Negative> {
     /// The `flags`, such as `onlyStrict` or `module`.
@@ -72,13 +73,13 @@ pub struct Fields<N = Negative> {
     pub features: Vec<String>,
     /// The `includes`: harness files.
     pub includes: Vec<String>,
-    /// The error that the test must end with: `negative`.
+    /// `negative`: the error that the test must throw.
     pub negative: Option<N>,
     /// The `esid`: the test's section in the specification.
     pub esid: Option<String>,
-    /// The `es5id`: its section in the fifth edition.
+    /// The `es5id`: the test's section in the fifth edition.
     pub es5id: Option<String>,
-    /// The `es6id`: its section in the sixth edition.
+    /// The `es6id`: the test's section in the sixth edition.
     pub es6id: Option<String>,
 }
 
@@ -98,10 +99,10 @@ impl<N> Default for Fields<N> {
 }
 
 impl<N> Fields<N> {
-    /// Checks that the names of the includes stay below the directory of the harness.
+    /// Checks that no include path escapes the harness directory.
     ///
     /// # Errors
-    /// The first one that does not.
+    /// Returns the first include that does.
     pub fn check_includes(&self) -> Result<(), IncludeError> {
         let is_inside = |name: &&String| {
             Path::new(name)
@@ -114,22 +115,22 @@ impl<N> Fields<N> {
         }
     }
 
-    /// True if the test has this flag.
+    /// Returns whether the test has this flag.
     pub fn has_flag(&self, flag: &str) -> bool {
         self.flags.iter().any(|own| own == flag)
     }
 
-    /// True if the test lists this feature.
+    /// Returns whether the test lists this feature.
     pub fn has_feature(&self, feature: &str) -> bool {
         self.features.iter().any(|own| own == feature)
     }
 }
 
-/// The error that a test must end with.
+/// The error that a test must throw.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Negative {
-    /// A line of the test's file, from 1: where the value of `negative` begins in YAML, where its key stands for V8's
-    /// reader.
+    /// The 1-based line in the test file: where the value of `negative` starts with the YAML
+    /// parser, or the line of the key with V8's parser.
     pub line: usize,
     /// The `phase`, if there is one.
     pub phase: Option<String>,
@@ -137,15 +138,17 @@ pub struct Negative {
     pub kind: Option<String>,
 }
 
-/// How a frontmatter is read: the deviations from YAML.
+/// Deviations from YAML to apply when parsing frontmatter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
-    /// True to read the lines that test262-harness-py's `_monkeyYaml.py` reads instead of YAML: V8's expectations are
-    /// based on that reader. A frontmatter without an end then counts as absent.
+    /// Whether to parse line by line instead of as YAML, like test262-harness-py's
+    /// `_monkeyYaml.py`, on which V8's expectations are based. Unterminated frontmatter is then
+    /// treated as absent.
     pub lines: bool,
-    /// True if the frontmatter extends from the first `/*---` to the last `---*/` of the file, as for V8's reader.
+    /// Whether the frontmatter extends from the first `/*---` to the last `---*/` of the file, as
+    /// in V8's parser.
     pub greedy: bool,
-    /// True if `negative` may be the error's type alone, as it was until late 2016.
+    /// Whether `negative` may be just the error type, as it was until late 2016.
     pub bare_negative: bool,
 }
 
@@ -156,37 +159,37 @@ impl Quirks {
         greedy: false,
         bare_negative: false,
     };
-    /// The quirks of V8's own reader.
+    /// The quirks of V8's parser.
     pub const V8: Self = Self {
         lines: true,
         greedy: true,
         bare_negative: false,
     };
-    /// The quirks for custom suites, whose tests may have any other comments.
+    /// The quirks for custom suites, whose tests may contain arbitrary other comments.
     pub const CUSTOM: Self = Self {
         greedy: false,
         ..Self::V8
     };
-    /// The quirks of V8's reader in classic trees.
+    /// The quirks of V8's parser in classic trees (V8 6.5 and earlier).
     pub const V8_CLASSIC: Self = Self {
         bare_negative: true,
         ..Self::V8
     };
 }
 
-/// An error in a frontmatter.
+/// An error in a test's frontmatter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the frontmatter: {reason}")]
 pub struct FrontmatterError {
-    /// The line in the test's file, from 1.
+    /// The 1-based line in the test file.
     pub line: usize,
     /// The problem, as text that follows "the frontmatter: ".
     pub reason: String,
 }
 
 impl FrontmatterError {
-    /// Returns the error without its line, as a clause about the test: `its frontmatter's 'flags' is not a list`. Errors
-    /// of V8's reader are reported this way.
+    /// Returns the error without its line number, as a clause about the test: `its frontmatter's
+    /// 'flags' is not a list`. Errors from V8's parser are reported this way.
     pub fn sentence(&self) -> String {
         match self.reason.strip_prefix("it ") {
             Some(rest) => format!("its frontmatter {rest}"),
@@ -195,22 +198,23 @@ impl FrontmatterError {
     }
 }
 
-/// An error with its line of the frontmatter, from 1.
+/// An error message with its 1-based line within the frontmatter.
 pub(super) type LineError = (usize, String);
 
-/// An include that is not a file of the harness.
+/// An include that is not a harness file.
 #[derive(Debug, thiserror::Error)]
 pub enum IncludeError {
-    /// The name leads out of the directory.
+    /// The path escapes the harness directory.
     #[error("the include '{0}' is not below harness/")]
     Outside(String),
-    /// The name is that of a link which leads out of the directory.
+    /// The path is a symlink that points outside the harness directory.
     #[error("the include '{0}' is a link out of harness/")]
     Link(String),
 }
 
-/// Whether a comment only begins like a frontmatter, as `/*--------*/` and `/*--- helpers ---*/` do. `rest` follows the
-/// first three dashes. A frontmatter has a key in lower case, or at least begins on a line of its own.
+/// Whether a comment merely starts like frontmatter, as `/*--------*/` and `/*--- helpers ---*/`
+/// do. `rest` is what follows the first three dashes. Real frontmatter contains a lowercase key, or
+/// at least starts on a new line.
 fn is_banner(rest: &[u8]) -> bool {
     let comment = &rest[..memmem::find(rest, b"*/").unwrap_or(rest.len())];
     let has_key = |line: &[u8]| {
@@ -274,7 +278,8 @@ mod tests {
     fn for_v8_a_frontmatter_ends_with_the_last_end() {
         let source = b"/*---\nflags: [raw]\n---*/ a\nfeatures: [class]\n---*/\n";
         assert!(read(source, Quirks::NONE).unwrap().features.is_empty());
-        // A line without a colon continues the text of the key before it, but the value of `flags` is a list.
+        // A line without a colon continues the text of the key before it, but the value of `flags`
+        // is a list.
         let error = read(source, Quirks::V8).unwrap_err();
         assert_eq!(
             (error.line, error.reason.as_str()),

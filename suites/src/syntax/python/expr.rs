@@ -5,7 +5,7 @@ use flotilla_messages::nearest::hint;
 use super::Problem;
 use super::token::{Spanned, Token, tokenize};
 
-/// The deepest nesting of brackets, `not` and subscripts. V8's own files need 7.
+/// The maximum nesting depth of brackets, `not` and subscripts. V8's files need 7.
 pub const MAX_DEPTH: usize = 64;
 
 /// An expression with its position.
@@ -17,13 +17,13 @@ pub struct Expr {
     pub kind: Kind,
 }
 
-/// The kinds of expressions that test trees use. Chains (`a or b or c`) are flat, so depth is bounded by [`MAX_DEPTH`]:
-/// neither evaluating nor dropping an expression can exhaust the stack.
+/// The kinds of expressions that test trees use. Chains (`a or b or c`) are flat, so depth is
+/// bounded by [`MAX_DEPTH`]: neither evaluating nor dropping an expression can exhaust the stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A string. Adjacent literals are joined.
     Str(String),
-    /// A whole number.
+    /// An integer.
     Int(i64),
     /// A name, including `True`, `False` and `None`.
     Name(String),
@@ -83,7 +83,7 @@ pub enum Comparison {
 /// Parses `text` as a single expression.
 ///
 /// # Errors
-/// The first token that does not fit, or a string that is not closed.
+/// The first unexpected token, or an unterminated string.
 pub fn parse(text: &str) -> Result<Expr, Problem> {
     parse_tokens(&tokenize(text)?)
 }
@@ -121,7 +121,7 @@ impl<'t, 'a> Parser<'t, 'a> {
         Some(&self.peek()?.token)
     }
 
-    /// Consumes the next token if `wanted` accepts it. Returns whether it did.
+    /// Consumes the next token if it equals `wanted`. Returns whether it did.
     fn accept(&mut self, wanted: &Token<'_>) -> bool {
         let taken = self.peek_token() == Some(wanted);
         self.next += usize::from(taken);
@@ -136,7 +136,7 @@ impl<'t, 'a> Parser<'t, 'a> {
         self.accept(&Token::Name(word))
     }
 
-    /// Returns the error that the next token is not the expected one.
+    /// Returns an "expected X, found Y" error for the next token.
     fn unexpected(&self, expected: &str) -> Problem {
         let found = self.peek_token().unwrap_or(&Token::End);
         let meant = (*found == Token::Op("=")).then_some("==");
@@ -174,7 +174,7 @@ impl<'t, 'a> Parser<'t, 'a> {
         expr
     }
 
-    /// Parses `operand (word operand)*`.
+    /// Parses `operand (operator operand)*`.
     fn chain(
         &mut self,
         operator: &Token<'_>,
@@ -257,9 +257,10 @@ impl<'t, 'a> Parser<'t, 'a> {
         self.chain(&Token::Op("+"), Kind::Sum, Self::postfix)
     }
 
-    /// Parses an atom and, if it is a name, the subscripts, calls and attributes after it. Each of them nests the
-    /// result one level deeper, so each counts. After a bracketed expression, their number would multiply with the
-    /// depth inside the brackets, so they are rejected there.
+    /// Parses an atom and, if it is a name, any subscripts, calls and attributes after it. Each
+    /// nests the result one level deeper, so each counts towards the depth limit. They are rejected
+    /// after a bracketed expression, where their number would multiply with the depth inside the
+    /// brackets.
     fn postfix(&mut self) -> Result<Expr, Problem> {
         let depth = self.depth;
         let named = matches!(self.peek_token(), Some(Token::Name(_)));
@@ -378,7 +379,8 @@ impl<'t, 'a> Parser<'t, 'a> {
         })
     }
 
-    /// Parses items up to and including the closing bracket. Also returns whether there was a comma.
+    /// Parses items up to and including the closing bracket. Also returns whether there was a
+    /// comma.
     fn items(
         &mut self,
         close: &str,

@@ -1,9 +1,10 @@
-//! Parses the Python in which V8's test trees keep their data: literals, a few operators, and conditions.
+//! Parses the subset of Python in which V8's test suites store their data: literals, a few
+//! operators, and conditions.
 //!
-//! A status file is one literal whose strings contain conditions. `variants.py` and similar files are modules, of which
-//! only the literal assignments are read. The preparser suite's templates are small programs ([`script`]), the only
-//! code that is executed. All of them share one tokenizer and one expression parser. Nesting is limited
-//! ([`expr::MAX_DEPTH`]), and every error has a position.
+//! A status file is one literal whose strings contain conditions. `variants.py` and similar files
+//! are modules, of which only the literal assignments are read. The preparser suite's templates are
+//! small programs ([`script`]), the only code that is executed. All of them share one tokenizer and
+//! one expression parser. Nesting is limited ([`expr::MAX_DEPTH`]), and every error has a position.
 
 use std::path::{Path, PathBuf};
 
@@ -17,10 +18,10 @@ pub use expr::{Expr, Kind, parse};
 pub use module::{Module, ModuleValue};
 pub use script::{Generated, generate};
 
-/// The number of characters of a long line that are shown on either side of the position.
+/// The number of characters to show on either side of the error position in a long line.
 const SHOWN: usize = 70;
 
-/// An error at a byte offset of a text that the caller knows.
+/// An error at a byte offset in some source text. The caller supplies the file and its content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// Byte offset into the text.
@@ -43,7 +44,7 @@ impl Problem {
         Self::new(value.span().start, message)
     }
 
-    /// Adds file, line and column. An offset past the end counts as the end.
+    /// Adds the file, line and column. An offset past the end is clamped.
     pub fn located(self, file: &Path, text: &str) -> Diagnostic {
         let mut at = self.at.min(text.len());
         while !text.is_char_boundary(at) {
@@ -63,7 +64,8 @@ impl Problem {
     }
 }
 
-/// An error in a file that a person wrote. Its text is the position and the message, then the line, then a caret:
+/// An error in a hand-written file. Displayed as the position and message, then the source line,
+/// then a caret:
 ///
 /// ```text
 /// test/mjsunit/mjsunit.status:12:9: unknown outcome 'FIAL'; did you mean 'FAIL'?
@@ -75,18 +77,18 @@ impl Problem {
 pub struct Diagnostic {
     /// The path of the file.
     pub file: PathBuf,
-    /// The line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// The column in characters, from 1.
+    /// The column in characters, starting at 1.
     pub column: usize,
-    /// The text of the line, without its line end.
+    /// The source line, without its line terminator.
     pub text: String,
     /// The message for the user.
     pub message: String,
 }
 
 impl Diagnostic {
-    /// Returns the line with a caret below the position, each on a line of its own.
+    /// Returns the source line, and a second line with a caret under the position.
     pub fn excerpt(&self) -> String {
         let Self { column, text, .. } = self;
         let before = column - 1;

@@ -1,4 +1,5 @@
-//! Reads the literal assignments of a Python module: `variants.py`, the tables of runners, test262's FEATURE_FLAGS.
+//! Reads the literal assignments of a Python module: `variants.py`, the tables of runners,
+//! test262's FEATURE_FLAGS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -9,8 +10,8 @@ use super::expr::{Expr, Kind, parse_tokens};
 use super::token::{Spanned, Token, each_line, outside_brackets};
 use super::{Diagnostic, Problem};
 
-/// The limit of the number of values in the assignments of one module. Sums of sums can double with every line; V8's
-/// tables have some hundreds of values.
+/// The maximum number of values in one module's assignments. Without a limit, repeated sums could
+/// double the count with every line. V8's tables contain a few hundred values.
 const MAX_VALUES: usize = 100_000;
 
 /// The value of a literal.
@@ -18,7 +19,7 @@ const MAX_VALUES: usize = 100_000;
 pub enum ModuleValue {
     /// A string.
     Str(String),
-    /// A whole number.
+    /// An integer.
     Int(i64),
     /// A boolean: `True` or `False`.
     Bool(bool),
@@ -26,8 +27,8 @@ pub enum ModuleValue {
     None,
     /// A list, tuple or set, in source order.
     List(Vec<ModuleValue>),
-    /// A dictionary in source order. Of equal keys, the last value counts, at the position of the first key, as in
-    /// Python 3.
+    /// A dictionary in source order. As in Python 3, a duplicate key keeps its first position and
+    /// its last value.
     Dict(Vec<(ModuleValue, ModuleValue)>),
 }
 
@@ -37,7 +38,7 @@ impl ModuleValue {
         self.items()?.iter().map(Self::string).collect()
     }
 
-    /// Returns the text, if this is a string.
+    /// Returns the string, if this value is one.
     pub fn string(&self) -> Option<String> {
         match self {
             Self::Str(text) => Some(text.clone()),
@@ -53,7 +54,8 @@ impl ModuleValue {
         }
     }
 
-    /// Returns the entries, if this is a dictionary whose keys are strings and whose values `convert` accepts.
+    /// Returns the entries, if this is a dictionary whose keys are strings and whose values
+    /// `convert` accepts.
     pub fn entries<T>(&self, convert: fn(&Self) -> Option<T>) -> Option<Vec<(String, T)>> {
         let Self::Dict(pairs) = self else { return None };
         pairs
@@ -62,7 +64,7 @@ impl ModuleValue {
             .collect()
     }
 
-    /// Returns the number of values in this one, including itself.
+    /// Returns the number of nested values, including this one.
     fn size(&self) -> usize {
         match self {
             Self::List(items) => 1 + items.iter().map(Self::size).sum::<usize>(),
@@ -77,41 +79,41 @@ impl ModuleValue {
     }
 }
 
-/// The values that a module assigns to names at its top level, if they are literals.
+/// The literal values that a module assigns to names at its top level.
 #[derive(Clone, Debug, Default)]
 pub struct Module {
-    /// The values, without the effects of statements that were not understood.
+    /// The values, ignoring the effects of unsupported statements.
     values: BTreeMap<String, ModuleValue>,
-    /// The names whose values depend on such a statement, each with that statement.
-    unread: BTreeMap<String, Diagnostic>,
+    /// The names whose values depend on an unsupported statement, each with that statement.
+    unsupported: BTreeMap<String, Diagnostic>,
 }
 
-/// A module whose values Python has computed.
+/// Builds a module from values that a Python interpreter computed.
 impl From<BTreeMap<String, ModuleValue>> for Module {
     fn from(values: BTreeMap<String, ModuleValue>) -> Self {
         Self {
             values,
-            unread: BTreeMap::new(),
+            unsupported: BTreeMap::new(),
         }
     }
 }
 
 impl Module {
-    /// Reads the assignments `NAME = literal` and `NAME: TYPE = literal` at the top level of a module. A literal may
-    /// use `+`, names that were assigned before, subscripts and `set([...])`. Also applies later changes to such a
-    /// value at the top level: `NAME += literal`, `|=`, `NAME[literal] = literal`, `append`, `extend`, `add` and
-    /// `update`. If a name is changed in another way, or under a condition, its value is unknown. All other statements
-    /// are ignored.
+    /// Reads the assignments `NAME = literal` and `NAME: TYPE = literal` at the top level of a
+    /// module. A literal may use `+`, names that were assigned before, subscripts and `set([...])`.
+    /// Also applies later changes to such a value at the top level: `NAME += literal`, `|=`,
+    /// `NAME[literal] = literal`, `append`, `extend`, `add` and `update`. If a name is changed in
+    /// another way, or under a condition, its value is unknown. All other statements are ignored.
     ///
     /// # Errors
-    /// Text that cannot be split into statements, because a string is not closed.
+    /// The source cannot be split into statements because of an unterminated string.
     pub fn read(file: &Path, text: &str) -> Result<Self, Diagnostic> {
         let mut module = Self::default();
         let mut budget = MAX_VALUES;
-        // True if the last top-level statement opened a block that runs where it stands, as `if` does and `def` does
-        // not.
+        // Whether the last top-level statement opened a block that executes in place, as `if` does
+        // and `def` does not.
         let mut in_block = false;
-        // Each name with the names that its value was made of.
+        // For each name, the names that its value was built from.
         let mut parts: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         let read = each_line(text, |statement| {
             let [
@@ -133,13 +135,14 @@ impl Module {
             let Some(change) = Change::parse(rest) else {
                 return;
             };
-            let known = module.values.contains_key(*name) || module.unread.contains_key(*name);
-            let begins = top_level && matches!(change, Change::Assign(_));
-            if !known && !begins {
+            let known = module.values.contains_key(*name) || module.unsupported.contains_key(*name);
+            let is_assignment = top_level && matches!(change, Change::Assign(_));
+            if !known && !is_assignment {
                 return;
             }
-            if !begins {
-                // Python shares a list with the values that it is a part of, whereas this reader has copied it.
+            if !is_assignment {
+                // Python shares a list with the values that contain it, whereas this reader copied
+                // it, so the copies are now stale.
                 for (whole, _) in parts
                     .iter()
                     .filter(|(whole, of)| *whole != name && of.contains(name))
@@ -149,7 +152,7 @@ impl Module {
                         format!("'{name}' is changed, and is a part of '{whole}'"),
                     );
                     module
-                        .unread
+                        .unsupported
                         .insert((*whole).into(), problem.located(file, text));
                 }
             }
@@ -167,16 +170,16 @@ impl Module {
             match value {
                 Ok(value) => {
                     // An assignment replaces an unknown value, but adding to one leaves it unknown.
-                    let used = if begins { rest } else { statement };
+                    let used = if is_assignment { rest } else { statement };
                     match module.first_unread(used).cloned() {
-                        Some(cause) => module.unread.insert((*name).into(), cause),
-                        None => module.unread.remove(*name),
+                        Some(cause) => module.unsupported.insert((*name).into(), cause),
+                        None => module.unsupported.remove(*name),
                     };
                     module.values.insert((*name).into(), value);
                 }
                 Err(problem) => {
                     module
-                        .unread
+                        .unsupported
                         .insert((*name).into(), problem.located(file, text));
                 }
             }
@@ -185,9 +188,9 @@ impl Module {
         Ok(module)
     }
 
-    /// Returns why the value of a name among these tokens is unknown, if one is.
+    /// Returns the diagnostic for the first name among these tokens whose value is unknown.
     fn first_unread(&self, tokens: &[Spanned<'_>]) -> Option<&Diagnostic> {
-        names(tokens).find_map(|name| self.unread.get(name))
+        names(tokens).find_map(|name| self.unsupported.get(name))
     }
 
     /// Returns the value of a name after a statement that changes it.
@@ -221,15 +224,16 @@ impl Module {
     /// Returns the value of a name, or `None` if the module does not assign it.
     ///
     /// # Errors
-    /// The module assigns or changes the name in a way that is not understood. The diagnostic has the position.
+    /// The module assigns or changes the name in an unsupported way. The diagnostic points to the
+    /// statement.
     pub fn get(&self, name: &str) -> Result<Option<&ModuleValue>, &Diagnostic> {
-        match self.unread.get(name) {
+        match self.unsupported.get(name) {
             Some(problem) => Err(problem),
             None => Ok(self.values.get(name)),
         }
     }
 
-    /// Returns the value that a name would have without the statements that are not understood.
+    /// Returns the value that a name would have if unsupported statements were ignored.
     pub fn approximate(&self, name: &str) -> Option<&ModuleValue> {
         self.values.get(name)
     }
@@ -263,7 +267,7 @@ impl Module {
                 for (key, value) in pairs {
                     let key = self.value(key, budget)?;
                     let value = self.value(value, budget)?;
-                    enter(&mut found, key, value);
+                    set_entry(&mut found, key, value);
                 }
                 ModuleValue::Dict(found)
             }
@@ -317,12 +321,12 @@ fn names<'a>(tokens: &[Spanned<'a>]) -> impl Iterator<Item = &'a str> {
     })
 }
 
-/// Statements whose blocks run where they stand.
+/// Statements whose blocks execute in place.
 const BLOCKS: [&str; 9] = [
     "if", "elif", "else", "for", "while", "with", "try", "except", "finally",
 ];
 
-/// The effect on a name of a statement that begins with it.
+/// How a statement that starts with a name changes that name's value.
 enum Change<'t, 'a> {
     /// An assignment: `= VALUE` or `: TYPE = VALUE`.
     Assign(&'t [Spanned<'a>]),
@@ -334,7 +338,7 @@ enum Change<'t, 'a> {
     Element(&'t [Spanned<'a>], &'t [Spanned<'a>]),
     /// A method call: `.METHOD(VALUE)`.
     Call(&'a str, &'t [Spanned<'a>]),
-    /// A change that is not understood.
+    /// An unsupported change.
     Unknown,
 }
 
@@ -389,7 +393,7 @@ impl<'t, 'a> Change<'t, 'a> {
 }
 
 /// Sets the value of a dictionary's key. An existing key keeps its position.
-fn enter(pairs: &mut Vec<(ModuleValue, ModuleValue)>, key: ModuleValue, value: ModuleValue) {
+fn set_entry(pairs: &mut Vec<(ModuleValue, ModuleValue)>, key: ModuleValue, value: ModuleValue) {
     match pairs.iter_mut().find(|(have, _)| *have == key) {
         Some((_, old)) => *old = value,
         None => pairs.push((key, value)),
@@ -401,7 +405,7 @@ fn merged(old: ModuleValue, more: ModuleValue) -> Option<ModuleValue> {
     match (old, more) {
         (ModuleValue::Dict(mut pairs), ModuleValue::Dict(more)) => {
             for (key, value) in more {
-                enter(&mut pairs, key, value);
+                set_entry(&mut pairs, key, value);
             }
             Some(ModuleValue::Dict(pairs))
         }
@@ -413,7 +417,7 @@ fn merged(old: ModuleValue, more: ModuleValue) -> Option<ModuleValue> {
     }
 }
 
-/// True for functions that only convert one kind of collection to another.
+/// Returns whether a function only converts one kind of collection to another.
 fn is_collection(name: &str) -> bool {
     matches!(name, "set" | "frozenset" | "list" | "tuple")
 }

@@ -1,9 +1,11 @@
 //! Runs the small programs that generate tests: the preparser suite's `.pyt` files.
 //!
-//! They call `Test(name, source, expectation, extra_flags)` and `Template(name, source)(replacements, expectation)`
-//! from their own loops and functions (V8 5.4 `test/preparser/testcfg.py`, which executes them). Only the parts of
-//! Python that they need are supported: strings, lists, dictionaries, `+`, comparisons, `for`, `if`, functions with
-//! closures. A program is limited in steps, depth and text, and cannot access anything outside of itself.
+//! They call `Test(name, source, expectation, extra_flags)` and `Template(name,
+//! source)(replacements, expectation)` from loops and functions (V8 5.4
+//! `test/preparser/testcfg.py`, which executes them). This interpreter supports only the subset of
+//! Python that they need: strings, lists, dictionaries, `+`, comparisons, `for`, `if`, and
+//! functions with closures. It limits a program's steps, depth and total string size, and gives it
+//! no access to the outside world.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -14,14 +16,14 @@ use super::expr::{Comparison, Expr, Kind};
 use super::statement::{Function, Statement, parse};
 use super::{Diagnostic, Problem};
 
-/// The limit of steps: expressions evaluated, loop iterations, and elements copied or checked for depth. V8's largest
-/// file takes some 60,000.
+/// The maximum number of steps: expressions evaluated, loop iterations, and elements copied or
+/// checked for depth. V8's largest file takes about 60,000.
 const MAX_STEPS: usize = 5_000_000;
-/// The deepest nesting of calls.
+/// The maximum call depth.
 const MAX_CALLS: usize = 50;
-/// The deepest nesting of values in values.
+/// The maximum nesting depth of values.
 const MAX_DEPTH: usize = 16;
-/// The limit of the total size of all strings that a program creates, in bytes.
+/// The maximum total size of all strings that a program creates, in bytes.
 const MAX_TEXT: usize = 64 << 20;
 
 /// A test that a program generated.
@@ -40,14 +42,15 @@ pub struct Generated {
 /// Runs a program and returns the tests that it generates, in order.
 ///
 /// # Errors
-/// Text that is not a program of this kind, or a program that fails or exceeds a limit; with the position.
+/// The program is unsupported, fails, or exceeds a limit. The diagnostic includes the position.
 pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
     let mut run = Run::default();
     let globals = run.scope(None);
     globals.set("Test", ObjectValue::TestFunction);
     globals.set("Template", ObjectValue::TemplateFunction);
     let result = parse(text).and_then(|program| run.block(&program, &globals));
-    // Functions in a scope keep that scope alive: clearing it breaks the cycle.
+    // A function and the scope that defines it refer to each other. Clear the scopes to break these
+    // cycles, or they would leak.
     for scope in &run.scopes {
         scope.names.take();
     }
@@ -120,7 +123,8 @@ impl Run {
         scope
     }
 
-    /// Returns the value, or an error if it nests too deep: comparing and dropping a value recurses.
+    /// Returns the value, or an error if it is nested too deeply, because comparing and dropping a
+    /// value are recursive.
     fn shallow(&mut self, at: usize, value: ObjectValue) -> Result<ObjectValue, Problem> {
         if self.depth(at, &value)? > MAX_DEPTH {
             return Err(Problem::new(
@@ -156,7 +160,7 @@ impl Run {
         Ok(text.into())
     }
 
-    /// Runs statements. Returns the value of the `return` that ended them, if one did.
+    /// Executes statements. Returns the value of the `return` that ended the block, if any.
     fn block(
         &mut self,
         block: &[Statement],
@@ -345,7 +349,8 @@ impl Run {
         })
     }
 
-    /// Evaluates `and` and `or`: the result is the first operand that decides, otherwise the last one.
+    /// Evaluates `and` or `or`. The result is the first operand whose truth value equals `decides`,
+    /// or else the last one.
     fn short_circuit(
         &mut self,
         operands: &[Expr],
@@ -466,7 +471,8 @@ impl Run {
                     let key = text_of(at, Some(key.clone()))?;
                     pairs.push((format!("${key}"), text_of(at, Some(value.clone()))?));
                 }
-                // V8 replaces in the order of a dictionary, in which `$opname` happens to come before `$op`.
+                // V8 substitutes in dictionary order, in which `$opname` happens to precede `$op`.
+                // Sorting longest first has the same effect.
                 pairs.sort_by(|(a, _), (b, _)| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
                 let mut texts = [name.to_string(), source.to_string()];
                 for (key, value) in &pairs {
@@ -527,9 +533,10 @@ enum ObjectValue {
     TestFunction,
     /// The built-in function `Template`.
     TemplateFunction,
-    /// The result of `Template(name, source)`: a function that takes replacements and an expectation.
+    /// The result of `Template(name, source)`: a function that takes replacements and an
+    /// expectation.
     Template(Rc<str>, Rc<str>),
-    /// A dictionary's `keys` (true) or `values` (false) as a method that is not called yet.
+    /// A dictionary's `keys` (true) or `values` (false) method, bound but not yet called.
     Method(Rc<Vec<(ObjectValue, ObjectValue)>>, bool),
 }
 
@@ -560,7 +567,7 @@ impl ObjectValue {
     }
 }
 
-/// The names of one function call, or of the whole program.
+/// The variables of one function call, or of the whole program.
 struct Scope {
     names: RefCell<HashMap<String, ObjectValue>>,
     outer: Option<Rc<Scope>>,

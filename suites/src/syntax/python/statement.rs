@@ -46,8 +46,8 @@ impl<'t, 'a> Line<'t, 'a> {
         self.tokens.first().map_or(0, |token| token.at)
     }
 
-    /// Returns the line's first word and the tokens after it. If the line does not begin with a name, returns an empty
-    /// word and all tokens.
+    /// Returns the line's first word and the tokens after it. If the line does not begin with a
+    /// name, returns an empty word and all tokens.
     fn keyword(&self) -> (&'a str, &'t [Spanned<'a>]) {
         match self.tokens {
             [
@@ -65,12 +65,12 @@ impl<'t, 'a> Line<'t, 'a> {
 /// Parses the statements of a program.
 ///
 /// # Errors
-/// The first statement of an unsupported kind, or text that is not a statement.
+/// The first unsupported or malformed statement.
 pub(super) fn parse(text: &str) -> Result<Vec<Statement>, Problem> {
     let tokens = tokenize_python2(text)?;
     let mut lines = Vec::new();
     for line in tokens.split(|token| matches!(token.token, Token::Newline | Token::End)) {
-        // Some lines end in `;`, as they would in JavaScript.
+        // Some templates end lines with `;`, as in JavaScript. Ignore it.
         let line = match line {
             [
                 rest @ ..,
@@ -205,7 +205,8 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
         }
     }
 
-    /// Consumes the next line if it continues the statement that began with `line` and its first word is `word`.
+    /// Consumes the next line if it continues the statement that began with `line` and its first
+    /// word is `word`.
     fn follows(&mut self, line: &Line<'t, 'a>, word: &str) -> Option<&'l Line<'t, 'a>> {
         let next = self
             .lines

@@ -1,4 +1,4 @@
-//! Turns Python text into tokens.
+//! Tokenises Python source.
 
 use super::Problem;
 
@@ -13,9 +13,9 @@ pub enum Token<'a> {
     Number(&'a str),
     /// An operator or bracket, or any character that starts no other token.
     Op(&'a str),
-    /// The end of a logical line. It occurs neither within brackets nor for blank lines.
+    /// The end of a logical line. Not emitted inside brackets or for blank lines.
     Newline,
-    /// The end of the text. It is the last token, and occurs only once.
+    /// The end of the input. Emitted once, as the last token.
     End,
 }
 
@@ -28,7 +28,7 @@ pub struct Spanned<'a> {
     pub at: usize,
 }
 
-/// Operators of more than one character. An operator comes before its own prefixes.
+/// Multi-character operators. Each is listed before any operator that is a prefix of it.
 const LONG_OPS: [&str; 18] = [
     "**=", "//=", "==", "!=", "<=", ">=", "->", "**", "//", "+=", "-=", "*=", "/=", "%=", "|=",
     "&=", ":=", "<<",
@@ -37,13 +37,13 @@ const LONG_OPS: [&str; 18] = [
 /// Returns all tokens of `text`.
 ///
 /// # Errors
-/// A string that is not closed.
+/// An unterminated string.
 pub fn tokenize(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
     all_tokens(text, true)
 }
 
-/// Returns the tokens of a piece of code, without those for the ends of lines and of the text, so that they can be
-/// searched for in other code. Empty if the piece is not Python.
+/// Returns the tokens of a code snippet without [`Token::Newline`] and [`Token::End`], so that the
+/// snippet can be searched for in other code. Empty if the snippet cannot be tokenised.
 pub fn bare_tokens(code: &str) -> Vec<Token<'_>> {
     let all = tokenize(code)
         .unwrap_or_default()
@@ -61,17 +61,17 @@ pub fn tokenize_python2(text: &str) -> Result<Vec<Spanned<'_>>, Problem> {
     all_tokens(text, false)
 }
 
-/// Calls `take` with the tokens of each logical line, up to its [`Token::Newline`] or [`Token::End`]. Keeps only one
-/// line in memory.
+/// Calls `take` with the tokens of each logical line, up to its [`Token::Newline`] or
+/// [`Token::End`]. Keeps only one line in memory.
 ///
 /// # Errors
-/// As [`tokenize`], after the lines before the problem.
+/// As [`tokenize`]. The lines before the error have already been passed to `take`.
 pub fn each_line<'a>(text: &'a str, mut take: impl FnMut(&[Spanned<'a>])) -> Result<(), Problem> {
     lines(text, true, &mut |line| take(line))
 }
 
 fn all_tokens(text: &str, unicode: bool) -> Result<Vec<Spanned<'_>>, Problem> {
-    // Enough for most files: growing would copy them all.
+    // Large enough for most files, which avoids copying the tokens when the vector grows.
     let mut tokens = Vec::with_capacity((text.len() / 6).min(1 << 16));
     lines(text, unicode, &mut |line| tokens.append(line))?;
     Ok(tokens)
@@ -101,7 +101,8 @@ fn lines<'a>(
             }
             ' ' => at += rest.bytes().take_while(|byte| *byte == b' ').count(),
             '#' => at += rest.find('\n').unwrap_or(rest.len()),
-            // A backslash joins lines. Elsewhere it is not valid Python, and ignoring it does not change any data.
+            // A backslash joins lines. Elsewhere it is not valid Python, and ignoring it does not
+            // change any data.
             '\\' => {
                 at += if rest.starts_with("\\\r\n") {
                     3
@@ -172,7 +173,7 @@ fn lines<'a>(
 
 /// Returns the letters, digits and underscores at the start of `text`.
 fn word(text: &str) -> &str {
-    // Bytes are quicker, and nearly all names are ASCII.
+    // Scanning bytes is faster, and nearly all names are ASCII.
     let ascii = text
         .bytes()
         .take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
@@ -181,8 +182,8 @@ fn word(text: &str) -> &str {
     others.map_or(text, |end| &text[..ascii + end])
 }
 
-/// Returns whether the string is raw if `word` is a valid prefix of a string literal. Formatted strings are code, not
-/// data, so their prefix is not accepted.
+/// If `word` is a valid string literal prefix, returns whether it denotes a raw string. F-strings
+/// are code, not data, so their prefix is not accepted.
 fn string_prefix(word: &str) -> Option<bool> {
     let lower = word.to_ascii_lowercase();
     match lower.as_str() {
@@ -192,7 +193,8 @@ fn string_prefix(word: &str) -> Option<bool> {
     }
 }
 
-/// Reads the string literal at the start of `text`. Returns its value and its length in bytes, including the quotes.
+/// Reads the string literal at the start of `text`. Returns its value and its length in bytes,
+/// including the quotes.
 fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'static str> {
     const UNCLOSED: &str = "this string is not closed";
     let quote = &text[..1];
@@ -229,8 +231,8 @@ fn string(text: &str, raw: bool, unicode: bool) -> Result<(String, usize), &'sta
     }
 }
 
-/// Reads the escape sequence at the start of `text`. Returns its value and its length in bytes. As in Python, a
-/// backslash before a character without special meaning stays in the text.
+/// Reads the escape sequence at the start of `text`. Returns its value and its length in bytes. As
+/// in Python, a backslash before a character without special meaning stays in the text.
 fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
     let c = text[1..].chars().next()?;
     let whole = 1 + c.len_utf8();
@@ -267,7 +269,7 @@ fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
     Some((simple.into(), whole))
 }
 
-/// Returns the character with the code point that `digits` spell.
+/// Parses `digits` as a code point.
 fn code_point(digits: Option<&str>, radix: u32) -> Option<char> {
     let digits = digits.filter(|digits| digits.chars().all(|c| c.is_digit(radix)))?;
     char::from_u32(u32::from_str_radix(digits, radix).ok()?)

@@ -1,4 +1,4 @@
-//! Tests of host files, and of what the built-in ones read from the reports of their shells.
+//! Tests of host files, and of how the built-in ones parse their shells' error reports.
 
 use flotilla_judge::judge;
 use flotilla_messages::judge::HarnessReport;
@@ -23,7 +23,7 @@ fn every_kind_can_be_used() {
     }
 }
 
-/// An old d8 refuses the whole file if there is one newer token in it.
+/// An old d8 rejects the whole file if it contains a single newer token.
 #[test]
 fn the_prelude_for_d8_needs_no_more_than_es2015() {
     let (_, _, prelude) = KINDS.iter().find(|(kind, ..)| *kind == "d8").unwrap();
@@ -50,8 +50,8 @@ fn the_prelude_for_d8_needs_no_more_than_es2015() {
     }
 }
 
-/// Reports that the shells themselves printed (docs/design/exactness.md has their versions); those of d8 are put together from
-/// its source.
+/// Reports that the shells themselves printed (docs/design/exactness.md has their versions); those
+/// of d8 are put together from its source.
 const REPORTS: [(&str, Phase, &str, &str); 26] = [
     (
         "qjs",
@@ -208,7 +208,8 @@ const REPORTS: [(&str, Phase, &str, &str); 26] = [
 const SYNTAX: &str = "SyntaxError";
 const PHASES: [Phase; 3] = [Phase::Parse, Phase::Resolution, Phase::Runtime];
 
-/// Returns the phases that a negative test may expect of this error, if the host's shell reports it like this.
+/// Returns the phases that a negative test may expect of this error, if the host's shell reports it
+/// like this.
 fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
     let output = Output {
         exit: Exit::Code(1),
@@ -234,7 +235,7 @@ fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
 #[test]
 fn errors_and_their_phases_are_read_from_what_shells_print() {
     for (host, phase, error, stderr) in REPORTS {
-        // Only a SyntaxError can be of several phases.
+        // Only a SyntaxError can occur in several phases.
         let expected = if error == SYNTAX {
             &[phase][..]
         } else {
@@ -273,7 +274,7 @@ fn shells_without_intl_skip_its_tests() {
     for (kind, ..) in KINDS {
         let skips = Host::named(kind)
             .unwrap()
-            .refuses("intl402/a", &Frontmatter::default(), b"")
+            .skip_reason("intl402/a", &Frontmatter::default(), b"")
             .is_some();
         assert_eq!(
             skips,
@@ -315,7 +316,7 @@ fn shells_are_known_by_the_beginning_of_their_names() {
         assert_eq!(kind(shell).unwrap(), expected, "{shell}");
     }
     assert_eq!(kind("/opt/nodelike"), None);
-    // Many small engines are called so, too.
+    // Many small engines have this name too.
     assert_eq!(kind("js"), None);
 }
 
@@ -348,30 +349,30 @@ fn what_a_host_file_should_not_have_is_refused_with_its_place() {
 #[test]
 fn a_host_states_what_it_cannot_run() {
     let text = format!(
-        "{SMALL}[[left-out]]\nfeatures = [\"x\"]\nmentions = [\"$262.agent\"]\nreason = \"no\"\n"
+        "{SMALL}[[skip]]\nfeatures = [\"x\"]\nmentions = [\"$262.agent\"]\nreason = \"no\"\n"
     );
     let host = parse(&text).unwrap();
-    let refuses = |flags: &[&str], features: &[&str], source: &str| {
+    let skip_reason = |flags: &[&str], features: &[&str], source: &str| {
         let owned = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect();
         let matter = Frontmatter {
             flags: owned(flags),
             features: owned(features),
             ..Frontmatter::default()
         };
-        host.refuses("a/b", &matter, source.as_bytes())
+        host.skip_reason("a/b", &matter, source.as_bytes())
             .map(|(reason, _)| reason.to_owned())
     };
-    assert_eq!(refuses(&["raw"], &["y"], ""), None);
+    assert_eq!(skip_reason(&["raw"], &["y"], ""), None);
     let builtin = Host::builtin().unwrap();
     let intl = |name: &str| {
         builtin
-            .refuses(name, &Frontmatter::default(), b"")
+            .skip_reason(name, &Frontmatter::default(), b"")
             .is_some()
     };
     assert!(intl("intl402/Locale/a") && intl("staging/intl402/a") && !intl("built-ins/intl402/a"));
-    assert_eq!(refuses(&[], &["x"], "").as_deref(), Some("no"));
+    assert_eq!(skip_reason(&[], &["x"], "").as_deref(), Some("no"));
     assert_eq!(
-        refuses(&[], &[], "$262.agent.start()").as_deref(),
+        skip_reason(&[], &[], "$262.agent.start()").as_deref(),
         Some("no")
     );
     let negative = |phase| Frontmatter {
@@ -383,20 +384,21 @@ fn a_host_states_what_it_cannot_run() {
         ..Frontmatter::default()
     };
     assert!(
-        host.refuses("a/b", &negative(Phase::Parse), b"").is_none(),
+        host.skip_reason("a/b", &negative(Phase::Parse), b"")
+            .is_none(),
         "it never runs"
     );
     assert!(
-        host.refuses("a/b", &negative(Phase::Runtime), b"")
+        host.skip_reason("a/b", &negative(Phase::Runtime), b"")
             .is_some()
     );
     assert_eq!(
-        refuses(&["module"], &[], "").as_deref(),
+        skip_reason(&["module"], &[], "").as_deref(),
         Some("the host does not support modules")
     );
     assert!(
-        refuses(&["CanBlockIsFalse"], &[], "").is_some()
-            && refuses(&["CanBlockIsTrue"], &[], "").is_none()
+        skip_reason(&["CanBlockIsFalse"], &[], "").is_some()
+            && skip_reason(&["CanBlockIsTrue"], &[], "").is_none()
     );
 }
 

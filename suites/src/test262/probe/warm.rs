@@ -1,6 +1,7 @@
-//! Checks the warm engine of a host: tests must end there as they do alone, whatever ran before them.
+//! Checks a host's warm engine: tests must have the same outcomes in it as in separate processes,
+//! whatever ran before them.
 
-use flotilla_messages::warm::end_problem;
+use flotilla_messages::warm::exit_problem;
 use flotilla_messages::{Arg, Judge, Outcome, Output};
 
 use super::ShellProbe;
@@ -8,9 +9,10 @@ use crate::kit::error::HostError;
 use crate::test262::checks::{self, HostCheck};
 use crate::test262::host::Host;
 
-/// The file of the program that serves the tests, in the stand-in for a checkout.
+/// The program that runs the tests in the warm engine, inside the stand-in checkout.
 const PROGRAM: &str = "test/warm.js";
-/// The file of each test in turn, as in a run. An engine that keeps files by their paths must show that.
+/// The one path that every test is written to, as in a real run. This exposes engines that cache
+/// files by path.
 const FILE: &str = "test/warm.compiled.js";
 
 /// A check that can run warm.
@@ -21,7 +23,7 @@ struct WarmCheck {
     /// The file for the engine.
     file: Vec<u8>,
     judge: Judge,
-    /// The outcome in a process of its own.
+    /// The outcome in a separate process.
     cold: Outcome,
 }
 
@@ -36,7 +38,7 @@ impl ShellProbe {
             let problem = self.first_warm_problem(host, tests)?;
             let has_failed = problem.is_some();
             results.push((check, problem));
-            // Each check needs what the earlier ones are about.
+            // Each check depends on what the earlier ones verify, so stop at the first failure.
             if has_failed {
                 break;
             }
@@ -61,7 +63,8 @@ impl ShellProbe {
         Ok(None)
     }
 
-    /// Runs a check cold, and makes its file for the warm engine. Returns `None` if it cannot run in both ways.
+    /// Runs a check cold, and builds its file for the warm engine. Returns `None` if the check
+    /// cannot run both ways.
     fn prepare_warm(
         &self,
         host: &Host,
@@ -69,7 +72,8 @@ impl ShellProbe {
         number: usize,
     ) -> Result<Option<WarmCheck>, HostError> {
         let (root, source) = self.write_check(host, check, &format!("warm-{number}"))?;
-        let Some((args, recipe)) = source.warm_half(host, source.matter.has_flag("onlyStrict"))
+        let Some((args, recipe)) =
+            source.warm_invocation(host, source.matter.has_flag("onlyStrict"))
         else {
             return Ok(None);
         };
@@ -91,7 +95,7 @@ impl ShellProbe {
         }))
     }
 
-    /// Runs checks in one warm engine. Returns the first thing that goes wrong.
+    /// Runs checks in one warm engine. Returns the first problem.
     fn warm_problem(&self, checks: &[WarmCheck]) -> Option<String> {
         let program = Arg::Path(PROGRAM.into());
         let mut args = checks.first()?.args.clone();
@@ -119,11 +123,11 @@ impl ShellProbe {
         let is_crash = outcome(&checks.first()?.judge, end) == Outcome::Crash;
         if is_crash {
             return Some(format!(
-                "the warm engine crashes at its end, with {}",
+                "the warm engine crashes on shutdown, with {}",
                 end.exit
             ));
         }
-        end_problem(end).map(|problem| format!("the warm engine {problem}"))
+        exit_problem(end).map(|problem| format!("the warm engine {problem}"))
     }
 }
 

@@ -9,26 +9,27 @@ use crate::kit::error::BuildConfigError;
 use crate::v8::dialect::{Dialect, Simulator};
 use crate::v8::runner_source::{Key, Keys};
 
-/// Architectures whose builds state their MIPS revision.
+/// Architectures whose builds specify a MIPS revision.
 const MIPS: [&str; 4] = ["mips", "mipsel", "mips64", "mips64el"];
 
-/// Reads a configuration.
+/// Parses a build configuration.
 ///
-/// `lenient` is for trees newer than the newest known version: keys that V8's runner of that version requires may be
-/// missing. They are false for the runner, unknown to conditions, and listed in [`StatedConfig::missing`].
+/// Set `lenient` for trees newer than the newest known version, whose builds may lack keys that
+/// used to be required. Missing keys are treated as false, except in conditions, where they are
+/// unknown. They are listed in [`ParsedBuildConfig::missing`].
 ///
 /// # Errors
-/// What is wrong with the configuration, with the key.
+/// Invalid JSON, or a key that is missing or has the wrong type.
 pub fn read(
     bytes: &[u8],
     dialect: &Dialect,
     keys: &Keys,
     lenient: bool,
-) -> Result<StatedConfig, BuildConfigError> {
+) -> Result<ParsedBuildConfig, BuildConfigError> {
     let config: Map<String, Value> = serde_json::from_slice(bytes)?;
     match keys {
         Keys::Named(keys) => named_keys(&config, dialect, keys),
-        Keys::Every { required, .. } => every(&config, dialect, required, lenient),
+        Keys::Every { required, .. } => every_key(&config, dialect, required, lenient),
     }
 }
 
@@ -53,9 +54,9 @@ fn named_keys(
     config: &Map<String, Value>,
     dialect: &Dialect,
     keys: &[Key],
-) -> Result<StatedConfig, BuildConfigError> {
+) -> Result<ParsedBuildConfig, BuildConfigError> {
     let cpu = text(config, dialect.build.arch_key)?;
-    // V8 calls GN's x86 ia32.
+    // GN's `x86` is called `ia32` in V8.
     let arch = if cpu == "x86" {
         "ia32".into()
     } else {
@@ -81,7 +82,7 @@ fn named_keys(
         Simulator::Key(key) => Some(flag(config, key)?),
         Simulator::Foreign(_) => None,
     };
-    Ok(StatedConfig {
+    Ok(ParsedBuildConfig {
         arch,
         variables,
         mips,
@@ -91,12 +92,12 @@ fn named_keys(
 }
 
 /// Reads a configuration of V8 11.5 or later: every key is a variable, whatever its type.
-fn every(
+fn every_key(
     config: &Map<String, Value>,
     dialect: &Dialect,
     required: &[&str],
     lenient: bool,
-) -> Result<StatedConfig, BuildConfigError> {
+) -> Result<ParsedBuildConfig, BuildConfigError> {
     let arch = text(config, dialect.build.arch_key)?;
     let missing: Vec<String> = required
         .iter()
@@ -117,7 +118,7 @@ fn every(
         Simulator::Key(key) => Some(variables.get(key).is_some_and(ConditionValue::is_true)),
         _ => None,
     };
-    Ok(StatedConfig {
+    Ok(ParsedBuildConfig {
         arch,
         variables,
         mips: None,
@@ -126,7 +127,7 @@ fn every(
     })
 }
 
-/// Converts a value to a variable of conditions.
+/// Converts a JSON value to the value of a status variable.
 fn variable(value: &Value) -> ConditionValue {
     match value {
         Value::Bool(value) => ConditionValue::Bool(*value),
@@ -142,20 +143,20 @@ fn variable(value: &Value) -> ConditionValue {
 
 /// The content of a build's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StatedConfig {
-    /// The architecture, by V8's name.
+pub struct ParsedBuildConfig {
+    /// The architecture, as V8 names it.
     pub arch: String,
     /// Status variables, by name.
     pub variables: BTreeMap<String, ConditionValue>,
     /// The properties of a MIPS build, until V8 11.4.
     pub mips: Option<Mips>,
-    /// Whether tests run on a simulator, if the configuration states it.
+    /// Whether tests run on a simulator, if the configuration specifies that.
     pub simulator: Option<bool>,
-    /// Keys that the configuration should have but lacks.
+    /// Required keys that are missing from the configuration.
     pub missing: Vec<String>,
 }
 
-/// The properties that only builds for MIPS have.
+/// The properties specific to MIPS builds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mips {
     /// The revision, such as `r6`.
@@ -179,7 +180,7 @@ mod tests {
     fn newest(
         changes: &[(&str, Option<Value>)],
         lenient: bool,
-    ) -> Result<StatedConfig, BuildConfigError> {
+    ) -> Result<ParsedBuildConfig, BuildConfigError> {
         let ConfigKeys::Every { required, .. } = NEWEST.build.keys else {
             panic!()
         };

@@ -10,8 +10,9 @@ pub fn host_system() -> &'static str {
     System::HOST.v8_name()
 }
 
-/// Whether this machine lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`: IsS390SimdSupported,
-/// GuessPowerProcessorVersion). False if `arch` is not this machine's, or if the processor cannot be determined.
+/// Whether this machine lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`:
+/// IsS390SimdSupported, GuessPowerProcessorVersion). False if `arch` is not this machine's, or if
+/// the processor cannot be determined.
 pub fn lacks_simd(arch: &str) -> bool {
     match arch {
         "s390x" if host_arch() == arch => without_vef1(&cpuinfo()),
@@ -20,7 +21,8 @@ pub fn lacks_simd(arch: &str) -> bool {
     }
 }
 
-/// Whether this machine has LoongArch's vector instructions (V8 15.6 `local/utils.py`: IsLoongArchLSXSupported).
+/// Whether this machine supports LoongArch's vector instructions (V8 15.6 `local/utils.py`:
+/// IsLoongArchLSXSupported).
 pub fn has_lsx() -> bool {
     let is_features = |line: &&str| line.to_lowercase().starts_with("features");
     cpuinfo()

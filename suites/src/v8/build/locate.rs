@@ -1,4 +1,4 @@
-//! Finds the build.
+//! Locates the build under test.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,8 @@ use crate::kit::options::Options;
 
 /// The configuration file of a build.
 const CONFIG_FILE: &str = "v8_build_config.json";
-/// Where V8's developers have their builds, one directory each: made by `tools/dev/gm.py`, and by `gn` alone.
+/// The directories in which V8's developers keep their builds, one per subdirectory: created by
+/// `tools/dev/gm.py` and by plain `gn`, respectively.
 const BUILDS: [&str; 2] = ["out", "out.gn"];
 
 /// A build with its configuration.
@@ -25,12 +26,13 @@ pub struct LocatedBuild {
     pub bytes: Vec<u8>,
 }
 
-/// Finds the build that the options select: in `--outdir` or its `build`, where V8's runner looks; in
-/// `OUTDIR/ARCH.MODE`, if both `--arch` and `--mode` are given; without `--outdir`, the only one in `out/*/` and
-/// `out.gn/*/`.
+/// Finds the build that the options select, trying in order:
+/// - `--outdir` and its `build` subdirectory, where V8's runner looks;
+/// - `OUTDIR/ARCH.MODE`, if both `--arch` and `--mode` are given;
+/// - without `--outdir`, the only build in `out/*/` and `out.gn/*/`.
 ///
 /// # Errors
-/// A configuration that cannot be read, or several builds and no option that chooses one.
+/// A configuration cannot be read, or there are several builds and no option selects one.
 pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
     let outdir = options.root.join(&options.outdir);
     let mut candidates = vec![outdir.clone()];
@@ -67,10 +69,10 @@ pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
     }
 }
 
-/// Returns the configuration of the build that the options select. `None` if there is no such build, if there are
-/// several, or if the configuration cannot be read.
+/// Returns the configuration of the build that the options select. `None` if there is no such
+/// build, if there are several, or if the configuration cannot be read.
 pub fn config_of(options: &Options) -> Option<Vec<u8>> {
-    // Reading the build meets the same error, and reports it.
+    // Errors can be ignored here: they are reported later, when the build is read.
     Some(find(options).ok()??.bytes)
 }
 
@@ -87,7 +89,7 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
     }
 }
 
-/// Returns the builds in directories of their own, relative to the root, sorted.
+/// Returns the sorted directories of the builds in `out` and `out.gn`, relative to the root.
 pub fn builds(root: &ReadRoot) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for place in BUILDS {
@@ -102,7 +104,7 @@ pub fn builds(root: &ReadRoot) -> Vec<String> {
     found
 }
 
-/// Whether a directory is called `ARCH.MODE`, as far as the options set these.
+/// Whether a directory's name has the form `ARCH.MODE` and matches `--arch` and `--mode`, if given.
 fn fits(dir: &str, options: &Options) -> bool {
     let name = dir.rsplit('/').next().unwrap_or_default();
     let Some((arch, mode)) = name.split_once('.') else {
@@ -112,8 +114,8 @@ fn fits(dir: &str, options: &Options) -> bool {
         && options.mode.as_deref().is_none_or(|wanted| wanted == mode)
 }
 
-/// Returns the builds of a classic tree, which only their directory's name describes: directories in `outdir` called
-/// `ARCH.MODE`, sorted.
+/// Returns the builds of a classic tree, which are described only by their directory names: the
+/// sorted `ARCH.MODE` directories in `outdir`.
 pub fn classic(root: &ReadRoot, outdir: &Path) -> Vec<String> {
     let mut found = names_in(root, outdir);
     found.retain(|name| {

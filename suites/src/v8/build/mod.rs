@@ -1,5 +1,5 @@
-//! The build under test: read from `v8_build_config.json`, or assumed from this machine and the
-//! options if nothing was built.
+//! The build under test: read from `v8_build_config.json`, or inferred from this machine and the
+//! options if there is no build.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,12 +25,13 @@ pub mod variables;
 
 pub use locate::config_of;
 
-/// Status variables that the configurations of classic trees do not contain. There, they are set by options of the
-/// runner.
+/// Status variables that the configurations of classic trees do not contain. In those trees, the
+/// runner's options set them.
 const UNCONFIGURED: [&str; 4] = ["cfi_vptr", "gcov_coverage", "predictable", "ubsan_vptr"];
 
-/// The names of the build flags, and the properties that they stand for.
-const MADE_WITH: [(&str, Property); 8] = [
+/// The names of the options that declare how a build was made, and the properties that they
+/// correspond to.
+const BUILD_OPTIONS: [(&str, Property); 8] = [
     ("asan", Property::Asan),
     ("cfi_vptr", Property::Cfi),
     ("dcheck_always_on", Property::Dchecks),
@@ -46,13 +47,14 @@ const MADE_WITH: [(&str, Property); 8] = [
 pub struct V8Build {
     /// The build's directory; `None` if the tree has no build.
     pub dir: Option<PathBuf>,
-    /// The architecture, by V8's name.
+    /// The architecture, as V8 names it.
     pub arch: String,
     /// The build's mode.
     pub mode: Mode,
     /// The path of the build's configuration, if it has one.
     pub config: Option<PathBuf>,
-    /// Keys that the configuration should have but lacks. Only a tree newer than the newest known version has any.
+    /// Required keys that are missing from the configuration. Empty unless the tree is newer than
+    /// the newest known version.
     pub missing: Vec<String>,
     /// Status variables by name, with their values.
     pub(super) variables: BTreeMap<String, ConditionValue>,
@@ -68,29 +70,30 @@ impl V8Build {
     /// Finds and reads the build's configuration. `lenient` is as in [`config::read`].
     ///
     /// # Errors
-    /// A broken configuration, `--arch` or `--mode` at odds with it, an `--outdir` without a configuration, or several
-    /// builds and no option that chooses one.
+    /// A broken configuration, an `--arch` or `--mode` that contradicts it, an `--outdir` without a
+    /// configuration, or several builds and no option that selects one.
     pub fn read(options: &Options, dialect: &Dialect, lenient: bool) -> Result<Self, OpenError> {
         let keys = build_keys(&options.root, dialect);
 
         // A configuration is the best source, and the only one from V8 6.6 on. Classic trees may
-        // have none. There, the name of the directory (`x64.release`) says what was built.
+        // have none, in which case the directory name (`x64.release`) identifies the build.
         if let Some(found) = locate::find(options)? {
             return Self::configured(found, options, dialect, &keys, lenient);
         }
-        // `--shell-dir` already says where the programs are.
-        let placed = options.suites.shell_dir.as_deref();
+        // `--shell-dir` specifies where the programs are, so there is no need to search for a
+        // build.
+        let shell_dir = options.suites.shell_dir.as_deref();
         if dialect.layout == Layout::PerMode
-            && let Some(named) = placed.and_then(|dir| with_name_of_dir(dir, options))
+            && let Some(named) = shell_dir.and_then(|dir| options_from_dir_name(dir, options))
         {
             return Self::from_options(&named, dialect, &keys);
         }
         let outdir = options.root.join(&options.outdir);
         if dialect.layout == Layout::PerMode
-            && placed.is_none()
+            && shell_dir.is_none()
             && let Some(build) = Self::from_dir_name(&outdir, options, dialect, &keys)?
         {
-            // A build's configuration says more than its directory's name.
+            // Prefer the build's configuration, which is more detailed than its directory name.
             if let Some(dir) = &build.dir
                 && let Some(found) = locate::in_directory(&options.root, dir.clone())?
             {
@@ -156,7 +159,8 @@ impl V8Build {
         build.check_options(options, dialect, &file)
     }
 
-    /// Returns the build in `OUTDIR/ARCH.MODE` that the options select, or the only one if they select none.
+    /// Returns the build in `OUTDIR/ARCH.MODE` that the options select, or the only one if they
+    /// select none.
     fn from_dir_name(
         outdir: &Path,
         options: &Options,
@@ -177,10 +181,10 @@ impl V8Build {
 
         let [name] = fitting.as_slice() else {
             let reason = match fitting.as_slice() {
-                // An engine that was chosen by an option needs no build.
+                // An engine specified by an option needs no build.
                 [] if options.shell != Shell::FromTree => return Ok(None),
                 [] => "there is no build of this architecture and mode",
-                _ => "there are several builds, of which --arch and --mode must choose one,",
+                _ => "--arch and --mode must select one of the builds",
             };
             return Err(OpenError::NoBuildOf {
                 reason: reason.into(),
@@ -202,8 +206,8 @@ impl V8Build {
         Ok(Some(build))
     }
 
-    /// Returns the properties that are assumed if nothing was built: an ordinary release build for this machine's
-    /// architecture, except for what the options set.
+    /// Returns the properties to assume if there is no build: an ordinary release build for this
+    /// machine's architecture, overridden by the options.
     fn from_options(options: &Options, dialect: &Dialect, keys: &Keys) -> Result<Self, OpenError> {
         let mode = match options.mode.as_deref() {
             None | Some("release") => Mode::Release,
@@ -260,7 +264,7 @@ impl V8Build {
         };
         build.set(Property::Debug, mode.has_debug_flags());
         for with in options.v8.build.names() {
-            match MADE_WITH.iter().find(|(name, _)| *name == with) {
+            match BUILD_OPTIONS.iter().find(|(name, _)| *name == with) {
                 Some((_, property)) => build.set(*property, true),
                 None => {
                     build
@@ -273,8 +277,8 @@ impl V8Build {
         build
     }
 
-    /// Checks that `--arch` and `--mode` agree with the configuration. Modes other than release and debug replace the
-    /// configured mode.
+    /// Checks that `--arch` and `--mode` agree with the configuration. Modes other than release and
+    /// debug replace the configured mode.
     fn check_options(
         mut self,
         options: &Options,
@@ -292,7 +296,8 @@ impl V8Build {
             return Ok(self);
         };
         let mode = match classic_mode(stated)? {
-            // Later versions read from the configuration that a release build has checks.
+            // Later versions lack these modes: they detect a release build with checks from its
+            // configuration.
             Mode::TryRelease | Mode::SlowRelease if dialect.build.dchecks == Dchecks::Mode => {
                 return Err(Mode::unknown(stated));
             }
@@ -311,7 +316,8 @@ impl V8Build {
         Ok(self)
     }
 
-    /// Whether a status variable of the build is true. [`SANITIZED`] is true for any build with a sanitizer.
+    /// Whether a status variable of the build is true. [`SANITIZED`] is true for any build with a
+    /// sanitizer.
     pub fn is(&self, variable: &str) -> bool {
         match self.variables.get(variable) {
             None if variable == SANITIZED => Property::SANITIZERS
@@ -328,7 +334,8 @@ impl V8Build {
             .any(|(known, variable)| *known == property && self.holds(variable))
     }
 
-    /// Whether a variable from [`BuildRules::renamed`] or [`BuildRules::properties`] holds; `!` before it negates it.
+    /// Whether a variable from [`BuildRules::renamed`] or [`BuildRules::properties`] is true. A
+    /// leading `!` negates it.
     ///
     /// [`BuildRules::renamed`]: crate::v8::dialect::BuildRules::renamed
     /// [`BuildRules::properties`]: crate::v8::dialect::BuildRules::properties
@@ -353,9 +360,9 @@ impl V8Build {
         };
     }
 
-    /// Whether the build has the property that a build flag stands for.
-    pub fn was_made_with(&self, option: &str) -> bool {
-        match MADE_WITH.iter().find(|(name, _)| *name == option) {
+    /// Whether the build has the property that corresponds to a build flag.
+    pub fn has_build_option(&self, option: &str) -> bool {
+        match BUILD_OPTIONS.iter().find(|(name, _)| *name == option) {
             Some((_, property)) => self.has(*property),
             None => self.is(option),
         }
@@ -371,8 +378,8 @@ impl V8Build {
         self.variables.keys().map(String::as_str)
     }
 
-    /// Returns what V8's runner prints under "Autodetected", and from V8 11.5 on calls the build's own options. Empty
-    /// if there is no build.
+    /// Returns what V8's runner prints under "Autodetected", or lists as the build's options from
+    /// V8 11.5 on. Empty if there is no build.
     pub fn detected(&self) -> Vec<String> {
         if self.dir.is_none() {
             return Vec::new();
@@ -398,8 +405,9 @@ fn by_name(keys: &Keys) -> Vec<Key> {
     }
 }
 
-/// Returns the options with the architecture and mode in a directory's name, unless the options set these themselves.
-fn with_name_of_dir(dir: &Path, options: &Options) -> Option<Options> {
+/// Returns the options with the architecture and mode from a directory's name, unless they are
+/// already set.
+fn options_from_dir_name(dir: &Path, options: &Options) -> Option<Options> {
     let name = dir.file_name()?.to_str()?;
     let (arch, mode) = name
         .split_once('.')
@@ -412,7 +420,8 @@ fn with_name_of_dir(dir: &Path, options: &Options) -> Option<Options> {
     })
 }
 
-/// Whether a version recognises a simulator by its architecture, and only a simulator runs this architecture here.
+/// Whether this version detects simulators by architecture, and `arch` can only run on a simulator
+/// on this machine.
 fn is_foreign(dialect: &Dialect, arch: &str) -> bool {
     matches!(dialect.build.simulator, Simulator::Foreign(archs) if archs.contains(&arch) && arch != host_arch())
 }
@@ -435,20 +444,20 @@ impl Mode {
         }
     }
 
-    /// Whether tests get the flags of debug builds.
+    /// Whether tests run with the flags of debug builds.
     pub fn has_debug_flags(self) -> bool {
         matches!(self, Self::Debug | Self::OptDebug)
     }
 
-    /// Whether status files treat the mode as a debug build. For [`Self::ReleaseWithDchecks`], the build's own property
-    /// decides instead.
+    /// Whether status files treat the mode as a debug build. For [`Self::ReleaseWithDchecks`], the
+    /// build's own property decides instead.
     pub fn counts_as_debug(self) -> bool {
         !matches!(self, Self::Release | Self::ReleaseWithDchecks)
     }
 
-    /// Returns the factor by which tests may take longer than in a release build. `debug` is the factor of debug
+    /// Returns the timeout factor relative to a release build. `debug` is the factor for debug
     /// builds.
-    pub fn patience(self, debug: f64) -> f64 {
+    pub fn timeout_factor(self, debug: f64) -> f64 {
         match self {
             Self::Release | Self::TryRelease => 1.0,
             Self::SlowRelease => 2.0,
@@ -457,7 +466,7 @@ impl Mode {
     }
 }
 
-/// Returns the mode of a classic tree that has this name.
+/// Parses the name of a mode of classic trees.
 ///
 /// # Errors
 /// A name that is not a mode of classic trees.

@@ -1,4 +1,4 @@
-//! The names that the conditions of status files can use: the build's variables, and the constants.
+//! The names available to conditions in status files: the build's variables, and the constants.
 
 use super::V8Build;
 use super::host::{has_lsx, host_system, lacks_simd};
@@ -9,7 +9,7 @@ use crate::kit::owned;
 use crate::v8::dialect::{ConfigKeys, Dchecks, Detected, Dialect, Property};
 use crate::v8::tables::Tables;
 
-/// Keys of a configuration, with the status variables that are computed from them.
+/// Pairs of a build configuration key and a status variable that is computed from it.
 const COMPUTED: [(&str, &str); 4] = [
     ("debugging_features", "mode"),
     ("dcheck_always_on", "mode"),
@@ -18,8 +18,8 @@ const COMPUTED: [(&str, &str); 4] = [
 ];
 
 impl V8Build {
-    /// Returns the variables of status file conditions. `extra_flags` are those of the whole run. `never` are the
-    /// variables that the tree's runner sets to false whatever the build.
+    /// Returns the variables for status file conditions. `extra_flags` are the run's extra flags.
+    /// `never` lists the variables that the upstream runner always sets to false.
     pub fn variables(
         &self,
         options: &Options,
@@ -28,17 +28,17 @@ impl V8Build {
         never: &[String],
     ) -> Variables {
         let mut variables = Variables::default();
-        // Status files of V8 7.9 still name no_snap, but its builds no longer define it.
+        // Status files of V8 7.9 still use no_snap, but its builds no longer define it.
         for name in ["deopt_fuzzer", "endurance_fuzzer", "no_snap"] {
             variables.set(name, false);
         }
         for (name, value) in &self.variables {
-            // Until V8 11.4, status files do not see these two.
+            // Until V8 11.4, these two variables are not exposed to status files.
             if !(self.has_named_keys() && matches!(name.as_str(), "is_android" | "is_debug")) {
                 variables.set(name, value.clone());
             }
         }
-        // Whatever the configuration says (V8 13.8 base_runner.py 627 to 652).
+        // These override the configuration (V8 13.8 base_runner.py 627 to 652).
         for name in never {
             variables.set(name, false);
         }
@@ -88,7 +88,7 @@ impl V8Build {
             "simulator_run",
             self.simulator && !options.v8.dont_skip_slow_simulator_tests,
         );
-        // V8 7.0: as simulator_run, but for these architectures only.
+        // V8 7.0's equivalent of `simulator_run`, which only covers these architectures.
         let simulator = ["mipsel", "arm", "arm64"].contains(&self.arch.as_str()) && self.simulator;
         variables.set("simulator", simulator);
         for (name, flag) in dialect.flag_variables {
@@ -125,8 +125,8 @@ impl V8Build {
         variables
     }
 
-    /// Returns the names that properties had in earlier versions, with their values, for conditions of trees with no
-    /// known version.
+    /// Returns the former names of properties, with their values, for conditions in trees of
+    /// unknown version.
     pub fn renamed(&self, dialect: &Dialect) -> impl Iterator<Item = (&'static str, bool)> {
         dialect
             .build
@@ -161,7 +161,8 @@ pub fn variables(
     let dialect = &tree.dialect;
     let mut variables = build.variables(options, extra_flags, dialect, &tables.false_variables);
 
-    // Neither the tree nor a build states a version, so the variables of several versions may be meant.
+    // Neither the tree nor a build identifies the version, so conditions may use the variable names
+    // of any version.
     if tree.assumed && build.config.is_none() {
         for (name, holds) in build.renamed(dialect) {
             variables.set(name, holds);
@@ -178,10 +179,10 @@ pub fn variables(
     variables
 }
 
-/// The condition that always holds. It is a constant.
+/// The constant for the condition that is always true.
 const ALWAYS: &str = "ALWAYS";
 
-/// Returns the constants of conditions: architectures, systems, modes and variants.
+/// Returns the constants available to conditions: architectures, systems, modes and variants.
 fn constants(tables: &Tables, dialect: &Dialect) -> Vec<String> {
     let mut constants = match &tables.status_words {
         Some(words) => words.constants.clone(),
@@ -191,12 +192,13 @@ fn constants(tables: &Tables, dialect: &Dialect) -> Vec<String> {
     constants
 }
 
-/// Checks the keys of the build's configuration. In a tree that is newer than the known versions, returns a message for each
-/// key that is missing, although the runner or the table of flags that contradict builds needs it (V8 13.8
-/// `local/variants.py`: REQUIRED_BUILD_VARIABLES).
+/// Checks the keys of the build's configuration. In a tree newer than the known versions, returns a
+/// message for each missing key that the runner or the table of build-incompatible flags requires
+/// (V8 13.8 `local/variants.py`: REQUIRED_BUILD_VARIABLES).
 ///
 /// # Errors
-/// Such a key is missing in a known version, or a key is also a constant (V8 13.8 `local/statusfile.py`).
+/// Such a key is missing in a known version, or a key is also a constant (V8 13.8
+/// `local/statusfile.py`).
 pub fn check_keys(
     build: &V8Build,
     tables: &Tables,
@@ -233,7 +235,7 @@ pub fn check_keys(
     let file = file.display();
     let doubt = |key| {
         format!(
-            "{file} lacks the key '{key}': conditions with it are unknown, otherwise it counts as false"
+            "{file} lacks the key '{key}': conditions that use it are unknown, and elsewhere it is treated as false"
         )
     };
     Ok(missing.into_iter().map(doubt).collect())

@@ -1,7 +1,7 @@
 //! Variants of V8 9.2 and 13.8, for trees that have no table of variants.
 
-/// Variants with their flags, in the order of V8 9.2's `variants.py`. No incompatible flags go with them: only trees
-/// that list them are known to have an engine that refuses contradictory flags.
+/// Variants with their flags, in the order of V8 9.2's `variants.py`. There is no built-in table of
+/// incompatible flags: an engine is known to reject such flags only if its tree lists them.
 pub const VARIANTS_9_2: &[(&str, &[&str])] = &[
     ("assert_types", &["--assert-types"]),
     ("code_serializer", &["--cache=code"]),
@@ -74,7 +74,8 @@ pub const VARIANTS_9_2: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Variants with their flags, in the order of V8 13.8's `variants.py`. As in 9.2, no incompatible flags go with them.
+/// Variants with their flags, in the order of V8 13.8's `variants.py`. As for 9.2, there is no
+/// table of incompatible flags.
 pub const VARIANTS_13_8: &[(&str, &[&str])] = &[
     ("assert_types", &["--assert-types"]),
     ("code_serializer", &["--cache=code"]),

@@ -12,8 +12,8 @@ use super::{
 use crate::expectations::{Syntax, Vocabulary};
 use crate::kit::options::Sharding;
 
-/// The order of most suites: flags of the status file, the variant, the suite, the mode and the source, then the files.
-/// Extra flags come last.
+/// The argument order for most suites: flags from the status file, the variant, the suite, the mode
+/// and the source, then the files. Extra flags come last.
 const ORDER: &[Part] = &[
     Part::Seed,
     Part::Status,
@@ -25,7 +25,7 @@ const ORDER: &[Part] = &[
     Part::Extra,
 ];
 
-/// The order of message tests, in which the source's flags come before the mode's.
+/// The order for message tests, in which the source's flags precede the mode's.
 const SOURCE_FIRST: &[Part] = &[
     Part::Seed,
     Part::Status,
@@ -36,7 +36,7 @@ const SOURCE_FIRST: &[Part] = &[
     Part::Extra,
 ];
 
-/// The order of generated tests, which get no flags of the mode.
+/// The order for generated tests, which run without the mode's flags.
 const NO_MODE: &[Part] = &[
     Part::Seed,
     Part::Files,
@@ -77,7 +77,7 @@ const PREPARSER_5: SuiteRules = SuiteRules {
     ..PREPARSER
 };
 
-/// Until V8 5.0, the suite also has files with expectations.
+/// Until V8 5.0, the preparser suite also contains plain test files with expectations.
 const PREPARSER_4: SuiteRules = SuiteRules {
     listing: Listing::Templates {
         throws: "--throws",
@@ -102,7 +102,7 @@ const BENCHMARKS_5: SuiteRules = SuiteRules {
     ..BENCHMARKS
 };
 
-/// The suite's flags come after the mode's.
+/// The order in which the suite's flags come after the mode's.
 const MODE_FIRST: &[Part] = &[
     Part::Seed,
     Part::Status,
@@ -154,7 +154,7 @@ const PROMISES_5: SuiteRules = SuiteRules {
     ..CLASSIC
 };
 
-/// The flags that this suite adds are placed among its files.
+/// The test262 suite, which places its flags among its files.
 const TEST262_5: SuiteRules = SuiteRules {
     extensions: JS,
     order: MODE_FIRST,
@@ -177,7 +177,7 @@ const INTL_5: SuiteRules = SuiteRules {
     ..INTL_7_1
 };
 
-/// The suite until V8 5.0.
+/// The intl suite until V8 5.0.
 const INTL_4: SuiteRules = SuiteRules {
     before: &["assert.js", "utils.js"],
     after: &[],
@@ -275,13 +275,13 @@ const MKGROKDUMP_6: SuiteRules = SuiteRules {
     ..MKGROKDUMP
 };
 
-/// The suite from V8 5.7 on.
+/// The debugger suite from V8 5.7 on.
 const DEBUGGER_5: SuiteRules = SuiteRules {
     order: ORDER,
     ..DEBUGGER_7_6
 };
 
-/// The suite from V8 5.6 on.
+/// The inspector suite from V8 5.6 on.
 const INSPECTOR_6: SuiteRules = SuiteRules {
     order: ORDER,
     directives: Directives {
@@ -291,7 +291,7 @@ const INSPECTOR_6: SuiteRules = SuiteRules {
     ..INSPECTOR_7_6
 };
 
-/// At first the suite had no flags except those of its source, which came after the files.
+/// The original inspector suite, which passes only the flags from the source, after the files.
 const INSPECTOR_5: SuiteRules = SuiteRules {
     order: &[Part::Seed, Part::Files, Part::Source, Part::Extra],
     directives: INSPECTOR.directives,
@@ -343,7 +343,7 @@ const CONFIG_5_4: &[ConfigKey] = &[
     key("is_tsan", "tsan"),
 ];
 
-/// The versions at which something changed.
+/// The versions at which the rules changed.
 pub(super) const VERSIONS: &[Since] = &[
     Since::new(3, 21, &V3_25),
     Since::new(3, 26, &V3_31),
@@ -354,12 +354,12 @@ pub(super) const VERSIONS: &[Since] = &[
     Since::new(6, 5, &V6_5),
 ];
 
-/// The versions at which something changed, for trees whose status files have their own line syntax.
+/// The versions at which the rules changed, for trees with line-based status files.
 pub(super) const VERSIONS_IN_LINES: &[Since] =
     &[Since::new(3, 14, &V3_14), Since::new(3, 15, &V3_20)];
 
-/// V8 5.3 to 5.9, and the base of all versions between the status files in Python (2013) and the test processors
-/// (2017).
+/// V8 5.3 to 5.9, and the base for all versions between the introduction of Python status files
+/// (2013) and of test processors (2017).
 pub const V5_4: Dialect = Dialect {
     name: "V8 5.4",
     order: ORDER,
@@ -402,7 +402,7 @@ pub const V5_4: Dialect = Dialect {
             "x87",
             "arm64",
         ],
-        words_in_source: false,
+        args_in_source: false,
         slow: 2.0,
         always: 1.0,
         ..V7_0.timeouts
@@ -491,14 +491,14 @@ pub const V3_31: Dialect = Dialect {
     ..V5_0
 };
 
-/// V8 3.21 to 3.25: tests get no seed.
+/// V8 3.21 to 3.25: no random seed is passed.
 pub const V3_25: Dialect = Dialect {
     name: "V8 3.25",
     passes_seed: false,
     ..V3_31
 };
 
-/// V8 3.14 and its neighbours (2012): status files have their own line syntax.
+/// V8 3.14 and adjacent versions (2012): status files use a line-based syntax.
 pub const V3_14: Dialect = Dialect {
     name: "V8 3.14",
     order: SOURCE_FIRST,
@@ -530,7 +530,7 @@ pub const V3_14: Dialect = Dialect {
     status_syntax: Syntax::Lines,
     skips_slow: true,
     passes_seed: false,
-    default_suites_always: true,
+    always_runs_default_only_suites: true,
     ..V5_4
 };
 

@@ -1,10 +1,10 @@
-//! Versions of V8, and which rules a tree follows.
+//! Detects a tree's V8 version and the rules that it follows.
 
 use std::fmt;
 
 use flotilla_os::ReadRoot;
 
-use super::newer::NEWEST_COMPARED;
+use super::newer::NEWEST_VERIFIED;
 use super::recent::{NEWEST, NEWEST_NUMBERED};
 use super::versions::V9_2;
 use super::{Dialect, classic, newer, older, recent, versions};
@@ -14,59 +14,62 @@ use super::{Dialect, classic, newer, older, recent, versions};
 pub struct Detected {
     /// The rules.
     pub dialect: Dialect,
-    /// The tree's own version, if it defines one.
+    /// The tree's version, if it defines one.
     pub version: Option<Version>,
-    /// Whether the tree is newer than V8 13.8, the last version of which a whole tree was compared. Its Python then
-    /// evaluates its tables, and parts of it that are not understood make results doubtful instead of being errors.
+    /// Whether the tree is newer than [`NEWEST_NUMBERED`], so that its rules are read from its
+    /// runner rather than chosen by version. If so, its tables are evaluated with Python, and
+    /// unrecognised code is recorded in `warnings` instead of causing an error.
     pub newer: bool,
-    /// Whether the tree does not show its version: it has neither a runner nor a version header.
+    /// Whether the version had to be assumed, because the tree has neither a runner nor a version
+    /// header.
     pub assumed: bool,
-    /// The rules that were not found in the runner of a newer tree, each as a message with its file.
-    pub doubts: Vec<String>,
+    /// A message, with the file, for each rule that was not found in the runner of a newer tree.
+    pub warnings: Vec<String>,
 }
 
 impl Detected {
-    /// Returns the rules of a dialect, for a tree that does not state its version.
+    /// Uses a dialect's rules for a tree that does not define its version.
     pub fn new(dialect: &Dialect) -> Self {
         Self {
             dialect: *dialect,
             version: None,
             newer: false,
             assumed: false,
-            doubts: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 
     fn from_newer_runner(root: &ReadRoot, version: Option<Version>) -> Self {
-        let (dialect, doubts) = newer::rules(root);
+        let (dialect, warnings) = newer::rules(root);
         Self {
             dialect,
             version,
             newer: true,
             assumed: false,
-            doubts,
+            warnings,
         }
     }
 
-    /// Returns a warning for a tree that is newer than all whose runners were compared.
+    /// Returns a warning if the tree is newer than the latest V8 version that these rules were
+    /// checked against.
     pub fn warning(&self) -> Option<String> {
         let version = self
             .version
-            .filter(|version| self.newer && *version > NEWEST_COMPARED)?;
+            .filter(|version| self.newer && *version > NEWEST_VERIFIED)?;
         Some(format!(
-            "V8 {version} is newer than {NEWEST_COMPARED}, the latest version that was compared; \
+            "V8 {version} is newer than {NEWEST_VERIFIED}, the latest version that was compared; \
              'runner verify' checks that the same tests run as with tools/run-tests.py"
         ))
     }
 
-    /// Whether the tree is one of V8 whose own runner needs Python 2.
+    /// Whether the tree's upstream runner needs Python 2.
     pub fn needs_python2(&self) -> bool {
         self.version
             .is_some_and(|version| version < Version::new(9, 8))
     }
 }
 
-/// Formats as `V8 9.2`, followed by the tree's own version in parentheses if that is a different one.
+/// Formats as `V8 9.2`, followed by the tree's version in parentheses if it differs.
 impl fmt::Display for Detected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = self.dialect.name;
@@ -79,18 +82,20 @@ impl fmt::Display for Detected {
     }
 }
 
-/// Returns the rules for a tree. `config` is the content of its build's `v8_build_config.json`, if it has a build.
+/// Returns the rules for a tree. `config` is the content of its build's `v8_build_config.json`, if
+/// it has a build.
 ///
-/// - A runner without test processors gets classic rules, whatever the version.
-/// - Otherwise the version in `include/v8-version.h` decides, if the file defines one.
-/// - Otherwise the files of the tree's own runner decide, if it has one.
-/// - Otherwise the names of the keys in `config` decide. Without a build, the rules of V8 13.8 hold.
+/// - A runner without test processors implies classic rules, regardless of the version.
+/// - Otherwise the version in `include/v8-version.h` is used, if the file defines one.
+/// - Otherwise the version is inferred from the files of the upstream runner, if there is one.
+/// - Otherwise it is inferred from the key names in `config`. Without a build, the rules of V8 13.8
+///   apply.
 pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
     let runner = root.join("tools/testrunner");
     let header = |name: &str| Version::defined_in(&root.text(name)?);
     let version = header("include/v8-version.h");
     if runner.join("local/execution.py").is_file() && !runner.join("testproc").is_dir() {
-        let (versions, without) = if runner.join("local/old_statusfile.py").is_file() {
+        let (versions, fallback) = if runner.join("local/old_statusfile.py").is_file() {
             (classic::VERSIONS_IN_LINES, &classic::V3_14)
         } else {
             (classic::VERSIONS, &classic::V5_4)
@@ -98,8 +103,8 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
         let version = version.or_else(|| header("src/version.cc"));
         let mut dialect = version
             .and_then(|version| Since::find([versions], version))
-            .unwrap_or(without);
-        // Some branches of 3.14, such as that of PowerPC, have taken over the runner of 3.15.
+            .unwrap_or(fallback);
+        // Some branches of 3.14, such as the PowerPC one, adopted the runner of 3.15.
         let testcfg = root.text("test/mjsunit/testcfg.py").unwrap_or_default();
         if dialect.name == classic::V3_14.name && testcfg.contains("[] + context.mode_flags") {
             dialect = &classic::V3_20;
@@ -113,8 +118,8 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
         if version > NEWEST_NUMBERED {
             return Detected::from_newer_runner(root, Some(version));
         }
-        let eras = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS];
-        let dialect = Since::find(eras, version).unwrap_or(&NEWEST);
+        let version_lists = [older::VERSIONS, versions::VERSIONS, recent::VERSIONS];
+        let dialect = Since::find(version_lists, version).unwrap_or(&NEWEST);
         return Detected {
             version: Some(version),
             ..Detected::new(dialect)
@@ -144,7 +149,7 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
     })
 }
 
-/// Returns the rules for a build by the names of its keys, which until V8 11.4 are those of GN.
+/// Infers the rules from a build's key names, which until V8 11.4 are GN's.
 fn by_keys(config: Option<&[u8]>) -> &'static Dialect {
     let named_by_gn = |config: &[u8]| {
         let keys: Option<serde_json::Map<String, serde_json::Value>> =
@@ -158,12 +163,12 @@ fn by_keys(config: Option<&[u8]>) -> &'static Dialect {
     }
 }
 
-/// A version of V8, by its first two numbers. Rules do not change within such a version.
+/// A V8 version, as major and minor number. Rules do not change between patch versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
-    /// The first number.
+    /// The major version.
     pub major: u32,
-    /// The second number.
+    /// The minor version.
     pub minor: u32,
 }
 
@@ -173,8 +178,8 @@ impl Version {
         Self { major, minor }
     }
 
-    /// Reads the version from the text of `include/v8-version.h` (or `src/version.cc`, until V8 4). `None` if it
-    /// defines no version.
+    /// Reads the version from the text of `include/v8-version.h` (or `src/version.cc`, until V8 4).
+    /// `None` if it defines no version.
     pub fn defined_in(header: &str) -> Option<Self> {
         let number = |name: &str| {
             header.lines().find_map(|line| {
@@ -184,7 +189,7 @@ impl Version {
                     .flatten()
             })
         };
-        // V8 3 has no prefix `V8_`.
+        // V8 3 does not use the `V8_` prefix.
         let either = |kind: &str| {
             number(&format!("V8_{kind}_VERSION")).or_else(|| number(&format!("{kind}_VERSION")))
         };
@@ -202,23 +207,23 @@ impl fmt::Display for Version {
     }
 }
 
-/// Rules that hold from a version on, up to the next entry of the era.
+/// Rules that apply from this version until the version of the next entry.
 #[derive(Clone, Copy, Debug)]
 pub struct Since(pub Version, pub &'static Dialect);
 
 impl Since {
-    /// Creates the entry `MAJOR.MINOR` of an era.
+    /// Creates an entry for rules that start at version `major.minor`.
     pub const fn new(major: u32, minor: u32, dialect: &'static Dialect) -> Self {
         Self(Version::new(major, minor), dialect)
     }
 
-    /// Returns the rules of a version: those of the latest entry that is not later than the version. A version before
-    /// all entries gets the rules of the first entry. `None` if there are no entries.
+    /// Returns the rules of the last entry at or before `version`, or of the first entry if the
+    /// version predates all of them. Returns `None` if there are no entries.
     pub fn find<'a>(
-        eras: impl IntoIterator<Item = &'a [Self]>,
+        version_lists: impl IntoIterator<Item = &'a [Self]>,
         version: Version,
     ) -> Option<&'static Dialect> {
-        let mut entries = eras.into_iter().flatten();
+        let mut entries = version_lists.into_iter().flatten();
         let first = entries.next()?;
         let found = entries
             .take_while(|Self(since, _)| *since <= version)

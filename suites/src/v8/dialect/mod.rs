@@ -1,11 +1,14 @@
-//! The differences between versions of V8's runner, as data: one [`Dialect`] for each version that changed a rule.
+//! The differences between versions of V8's runner, as data: one [`Dialect`] for each version that
+//! changed a rule.
 //!
-//! Each era has a file with the versions from which its rules hold: `classic` (V8 3.14 to 6.5), `older` (6.6 to 9.1),
-//! `versions` (9.2, the base of all others) and `recent` (9.3 to 13.8). Later trees get their rules from `newer`, by the
-//! text of their runner. Nothing else compares versions.
+//! Each of these files covers a range of versions, and lists the versions at which the rules
+//! changed: `classic` (V8 3.14 to 6.5), `older` (6.6 to 9.1), `versions` (9.2, the base of all
+//! others) and `recent` (9.3 to 13.8). For later trees, `newer` detects the rules from the source
+//! of their runner. No other module compares versions.
 //!
-//! What a tree states as data is read from the tree ([`crate::v8::tables`], [`crate::v8::runner_source`]). This module has
-//! what trees keep in code, and the defaults for trees that lack the data.
+//! Whatever a tree defines as data is read from the tree ([`crate::v8::tables`],
+//! [`crate::v8::runner_source`]). This module contains the rules that trees implement in code, and
+//! the defaults for trees that lack the data.
 
 mod builtin;
 

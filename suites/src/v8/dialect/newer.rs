@@ -1,8 +1,9 @@
 //! The rules of trees after V8 13.8.
 //!
-//! Only the runners of 13.8, 15.0 and 15.6 were compared, so it is not known which version brought which change. Each rule
-//! that differs between them is therefore looked up in the tree's own runner, by a piece of its code. If the runner has
-//! neither the new code nor the old, the new rule is assumed and results are doubtful.
+//! These rules were checked only against the runners of 13.8, 15.0 and 15.6, so it is unknown which
+//! version introduced which change. Each rule that differs between these versions is therefore
+//! detected by searching the upstream runner for a code snippet. If the runner contains neither the
+//! new code nor the old, the new rule is assumed and results are flagged as possibly wrong.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +13,8 @@ use super::recent::{EXPERIMENTAL, NEWEST};
 use super::{Dialect, FileCheckExit, Version};
 use crate::syntax::python::token::bare_tokens;
 
-/// The newest version whose runner was compared with these rules.
-pub const NEWEST_COMPARED: Version = Version::new(15, 6);
+/// The newest version whose runner these rules were checked against.
+pub const NEWEST_VERIFIED: Version = Version::new(15, 6);
 
 const BASE_RUNNER: &str = "tools/testrunner/base_runner.py";
 const TEST_CASE: &str = "tools/testrunner/objects/testcase.py";
@@ -22,8 +23,8 @@ const LINES: &str = "tools/testrunner/outproc/base.py";
 const MESSAGE: &str = "tools/testrunner/outproc/message.py";
 const FILECHECK: &str = "tools/testrunner/outproc/filecheck.py";
 
-/// Returns the rules of V8 13.8 with the later changes that the tree at `root` has, and a message for each rule that was
-/// only assumed.
+/// Returns the rules of V8 13.8 plus the later changes detected in the tree at `root`, and a
+/// message for each rule that had to be assumed.
 pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
     let mut rules = Dialect {
         name: "V8 after 13.8",
@@ -32,7 +33,7 @@ pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
     let mut code = RunnerCode {
         root,
         texts: BTreeMap::new(),
-        doubts: Vec::new(),
+        warnings: Vec::new(),
     };
     code.rules_of_builds(&mut rules);
     code.rules_of_commands(&mut rules);
@@ -45,22 +46,23 @@ pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
         );
         return (rules, vec![lack]);
     }
-    (rules, code.doubts)
+    (rules, code.warnings)
 }
 
-/// The Python files of a tree, in which rules are looked up.
+/// A tree's Python files, which are searched for rules.
 struct RunnerCode<'a> {
     root: &'a ReadRoot,
-    /// The files that were read. One that cannot be read is empty.
+    /// A cache of file contents. An unreadable file is treated as empty.
     texts: BTreeMap<&'static str, String>,
-    doubts: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl RunnerCode<'_> {
     fn rules_of_builds(&mut self, rules: &mut Dialect) {
-        // These rules were added, so the function in which they stand is all there is of the old code.
+        // These rules are additions, so the only old code to look for is the enclosing function.
         let environment = "def _setup_env(";
-        rules.corruption_api_leaks = self.is_new(BASE_RUNNER, "memory_corruption_api", environment);
+        rules.corruption_api_disables_lsan =
+            self.is_new(BASE_RUNNER, "memory_corruption_api", environment);
         if self.is_new(BASE_RUNNER, "sandbox_hardware_support", environment) {
             rules.hardware_sandbox_env = &[
                 ("LD_BIND_NOW", "1"),
@@ -86,7 +88,7 @@ impl RunnerCode<'_> {
             "self._get_files_params() + self.get_flags()",
         );
         let flags = &mut rules.contradictions;
-        // The function has moved to another file.
+        // In newer versions, `negate_flag` has moved from `testcase.py` to `variants.py`.
         flags.values_lack_negation = !self.has(TEST_CASE, "def negate_flag(normalized_flag)")
             && self.is_new(
                 VARIANTS,
@@ -110,7 +112,8 @@ impl RunnerCode<'_> {
             "startswith('Warning: unknown flag')",
             "'Warning: unknown flag --enable-slow-asserts.'",
         );
-        // This change is one of indentation alone: `return False` has left the loop over the blocks.
+        // This change affects only indentation (`return False` moved out of the loop over the
+        // blocks), which tokens do not show, so compare lines instead.
         let lines: Vec<&str> = self
             .text(LINES)
             .lines()
@@ -133,7 +136,8 @@ impl RunnerCode<'_> {
         );
     }
 
-    /// No whole tree after 13.8 could be had. These rules are from single files that other projects have copied from V8.
+    /// Detects the rules of individual suites. No complete tree after 13.8 was available, so these
+    /// rules are based on single files that other projects copied from V8.
     fn rules_of_suites(&mut self, rules: &mut Dialect) {
         if self.has(FILECHECK, "output.exit_code") {
             let config = "test/filecheck/testcfg.py";
@@ -158,7 +162,8 @@ impl RunnerCode<'_> {
         );
     }
 
-    /// Whether a rule is the new one, by a piece of its new code and a piece of its old code.
+    /// Whether the new form of a rule applies, given a snippet of its new code and one of its old
+    /// code.
     fn is_new(&mut self, file: &'static str, new: &str, old: &str) -> bool {
         if self.has(file, new) {
             return true;
@@ -166,13 +171,13 @@ impl RunnerCode<'_> {
         if self.has(file, old) {
             return false;
         }
-        self.doubts.push(format!(
-            "{file}: cannot find the code `{new}`; assuming its rule, as in V8 {NEWEST_COMPARED}"
+        self.warnings.push(format!(
+            "{file}: cannot find the code `{new}`; assuming its rule, as in V8 {NEWEST_VERIFIED}"
         ));
         true
     }
 
-    /// Whether a file has this piece of code. Comments, line breaks and the kind of quotes make no difference.
+    /// Whether a file contains this code snippet, ignoring comments, line breaks and quote style.
     fn has(&mut self, file: &'static str, piece: &str) -> bool {
         let piece = bare_tokens(piece);
         bare_tokens(self.text(file))

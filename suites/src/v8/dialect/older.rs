@@ -1,8 +1,8 @@
 //! The rules of V8 6.6 to 9.1, each derived from those of the next version.
 //!
-//! The versions are those at which something changed in V8's history of `tools/testrunner` and `test/*/testcfg.py`. The
-//! keys of build configurations and the order of a command line are for trees without a runner. If there is one, they
-//! are read from it ([`crate::v8::runner_source`]).
+//! The versions are those at which V8's `tools/testrunner` or `test/*/testcfg.py` changed. The
+//! build configuration keys and the argument order here are fallbacks for trees without a runner.
+//! If there is a runner, they are read from it ([`crate::v8::runner_source`]).
 
 use super::versions::{
     BENCHMARKS, CCTEST, DEBUGGER, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA,
@@ -24,7 +24,7 @@ const INSPECTOR_8_4: SuiteRules = SuiteRules {
 
 const JS_ONLY: &[&str] = &[".js"];
 
-/// Until V8 7.6, a test's source states that it is a module.
+/// Until V8 7.6, a directive in a test's source marks it as a module.
 const MJSUNIT_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
     excluded_files: &[
@@ -62,7 +62,7 @@ pub(super) const INSPECTOR_7_6: SuiteRules = SuiteRules {
     ..INSPECTOR_8_4
 };
 
-/// Tests from the suite's templates get neither a seed nor the mode's flags.
+/// The preparser suite. Tests generated from its templates run without a seed or the mode's flags.
 pub(super) const PREPARSER: SuiteRules = SuiteRules {
     name: "preparser",
     listing: Listing::Templates {
@@ -97,7 +97,7 @@ const SUITES_7_8: Suites = Suites::new(&[
 
 const SUITES_7_6: Suites = Suites::with(&SUITES_7_1, &[INTL_7_6, WASM_JS, WASM_API_TESTS]);
 
-/// The suite keeps the environment's `LC_ALL`.
+/// In V8 7.6 and earlier, the intl suite keeps the environment's `LC_ALL`.
 const INTL_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
     unset_env: &[],
@@ -116,7 +116,8 @@ pub(super) const INTL_7_1: SuiteRules = SuiteRules {
     ..INTL_7_6
 };
 
-/// The suites of V8 6.6 to 7.1. Up to 6.9, intl does not read `Environment Variables:`; no source there has it.
+/// The suites of V8 6.6 to 7.1. Up to 6.9, intl does not read `Environment Variables:`, but none of
+/// its tests uses that directive.
 const SUITES_7_1: Suites = Suites::new(&[
     MJSUNIT_7_6,
     MESSAGE_7_6,
@@ -192,7 +193,7 @@ const MODE_LAST: &[Part] = &[
     Part::Status,
 ];
 
-/// The versions at which something changed.
+/// The versions at which the rules changed.
 pub(super) const VERSIONS: &[Since] = &[
     Since::new(6, 6, &V6_8),
     Since::new(6, 9, &V7_0),
@@ -268,7 +269,7 @@ pub const V8_4: Dialect = Dialect {
     ..V9_2
 };
 
-/// V8 7.9. From 7.7 on, modules are tests of their own, with the extension `.mjs`.
+/// V8 7.9. From 7.7 on, modules are separate tests with the extension `.mjs`.
 pub const V7_9: Dialect = Dialect {
     name: "V8 7.9",
     runner_flags: &[],
@@ -303,7 +304,7 @@ pub const V7_5: Dialect = Dialect {
     ..V7_6
 };
 
-/// V8 7.4. From this version on, tests are loaded as they are needed, and divided among shards by a hash.
+/// V8 7.4. From this version on, tests are loaded lazily and assigned to shards by hash.
 pub const V7_4: Dialect = Dialect {
     name: "V8 7.4",
     predictable_flags: &["--predictable", "--verify_predictable", "--no-inline-new"],
@@ -344,7 +345,7 @@ const TIMEOUTS_7_0: Timeouts = Timeouts {
     ],
     builds: &[("predictable", 2.0)],
     words: &[("--stress-opt", 4.0), ("--noenable-vfp3", 2.0)],
-    words_in_source: true,
+    args_in_source: true,
     slow: 1.0,
     always: 2.0,
 };

@@ -1,7 +1,8 @@
 //! The rules of V8 9.3 to 13.8, each derived from those of the version before.
 //!
-//! Sources: V8's `tools/testrunner` and `test/*/testcfg.py` at the last commit of each minor version. This file has the
-//! rules that trees have in code. What a tree has as data is read from the tree.
+//! Sources: V8's `tools/testrunner` and `test/*/testcfg.py` at the last commit of each minor
+//! version. This file contains the rules that trees implement in code. Whatever a tree defines as
+//! data is read from the tree.
 
 use super::builtin::VARIANTS_13_8;
 use super::versions::{
@@ -16,13 +17,13 @@ use super::{
 use crate::files::binary::Format;
 use crate::kind::TERM_GRACE;
 
-/// The last version whose rules follow from its number.
+/// The last version whose rules are determined by its version number.
 pub const NEWEST_NUMBERED: Version = Version::new(13, 8);
 
-/// The rules of that version.
+/// The rules of [`NEWEST_NUMBERED`].
 pub const NEWEST: Dialect = V13_8;
 
-/// The versions at which something changed.
+/// The versions at which the rules changed.
 pub const VERSIONS: &[Since] = &[
     Since::new(9, 3, &V9_3),
     Since::new(9, 5, &V9_5),
@@ -59,7 +60,8 @@ pub const VERSIONS: &[Since] = &[
 
 const SUITES_9_3: Suites = Suites::with(&SUITES_9_2, &[BIGINT, FUZZILLI]);
 
-/// The suite's program lists words. Its `VariantsGenerator` for the variant `default` has no effect in V8.
+/// The bigint suite, whose binary lists its tests as whitespace-separated names. Its
+/// `VariantsGenerator` for the variant `default` has no effect in V8, so it is not modelled here.
 const BIGINT: SuiteRules = SuiteRules {
     name: "bigint",
     shell: "bigint_shell",
@@ -68,14 +70,14 @@ const BIGINT: SuiteRules = SuiteRules {
     ..SUITE
 };
 
-/// The suite looks for files with no extension at all, and so has no tests.
+/// The fuzzilli suite, which looks for files with no extension at all, and so has no tests.
 const FUZZILLI: SuiteRules = SuiteRules {
     name: "fuzzilli",
     listing: Listing::Nothing,
     ..SUITE
 };
 
-/// V8 9.3 and 9.4: flags contradict their own negations; HEAVY tests exist and count as SLOW.
+/// V8 9.3 and 9.4: a flag contradicts its negation; HEAVY is introduced and implies SLOW.
 const V9_3: Dialect = Dialect {
     name: "V8 9.3",
     suites: &SUITES_9_3,
@@ -120,7 +122,7 @@ const SUITES_9_9: Suites = Suites::with(
     }],
 );
 
-/// V8 9.9 and 10.0: the list of flags that switch off SIMD has all its commas.
+/// V8 9.9 and 10.0: the missing commas in the list of flags that disable SIMD are fixed.
 const V9_9: Dialect = Dialect {
     name: "V8 9.9",
     suites: &SUITES_9_9,
@@ -150,7 +152,8 @@ const SUITES_10_1: Suites = Suites::with(
     }],
 );
 
-/// V8 10.1 and 10.2: message tests get `--no-stress-opt`, which contradicts the variant that stresses them.
+/// V8 10.1 and 10.2: message tests run with `--no-stress-opt`, which contradicts the stress
+/// variant.
 const V10_1: Dialect = Dialect {
     name: "V8 10.1",
     suites: &SUITES_10_1,
@@ -188,14 +191,14 @@ const V10_4: Dialect = Dialect {
     ..V10_3
 };
 
-/// V8 10.5: outcomes of status files filter tests only after variants are applied.
+/// V8 10.5: status file outcomes filter tests only after variants are applied.
 const V10_5: Dialect = Dialect {
     name: "V8 10.5",
     filters_before_variants: false,
     ..V10_4
 };
 
-/// V8 10.6: SIGTERM comes before SIGKILL when a test times out.
+/// V8 10.6: a test that times out receives SIGTERM before SIGKILL.
 const V10_6: Dialect = Dialect {
     name: "V8 10.6",
     term_grace: Some(TERM_GRACE),
@@ -266,7 +269,7 @@ const SUITES_11_1: Suites = Suites::with(
     }],
 );
 
-/// V8 11.1 and 11.2: the checks of a debug build depend on what was built in.
+/// V8 11.1 and 11.2: the checks enabled in a debug build depend on what was compiled in.
 const V11_1: Dialect = Dialect {
     name: "V8 11.1",
     suites: &SUITES_11_1,
@@ -295,7 +298,7 @@ const V11_3: Dialect = Dialect {
     ..V11_1
 };
 
-/// A line that d8 prints, and that the suite message ignores.
+/// A line that d8 prints, and that the message suite ignores.
 pub const EXPERIMENTAL: &str =
     "V8 is running with experimental features enabled. Stability and security will suffer.";
 
@@ -313,8 +316,9 @@ const V11_4: Dialect = Dialect {
     ..V11_3
 };
 
-/// The keys that V8's runner itself requires of a build (V8 13.8 `tools/testrunner/testdata/v8_build_config.json`). The
-/// tree's table of flags that contradict builds may require more.
+/// The keys that V8's runner itself requires of a build (V8 13.8
+/// `tools/testrunner/testdata/v8_build_config.json`). The tree's table of build-incompatible flags
+/// may require more.
 const REQUIRED: &[&str] = &[
     "arch",
     "asan",
@@ -334,8 +338,8 @@ const REQUIRED: &[&str] = &[
     "verify_predictable",
 ];
 
-/// The keys of V8 11.5 to 13.8 (BUILD.gn, `v8_dump_build_config`), with the values of an ordinary release build for
-/// x64.
+/// The keys of V8 11.5 to 13.8 (BUILD.gn, `v8_dump_build_config`), with the values of an ordinary
+/// release build for x64.
 const UNBUILT: &[(&str, bool)] = &[
     ("DEBUG_defined", false),
     ("asan", false),
@@ -510,7 +514,7 @@ const V12_0: Dialect = Dialect {
     ..V11_8
 };
 
-/// V8 12.1: HEAVY tests come first, and get no more time than others.
+/// V8 12.1: HEAVY tests run first, and no longer have an extended timeout.
 const V12_1: Dialect = Dialect {
     name: "V8 12.1",
     heavy_is_slow: false,
@@ -526,7 +530,7 @@ const V12_2: Dialect = Dialect {
     ..V12_1
 };
 
-/// The variable is the seed of fuzz tests that run as ordinary tests: 43 times the letter A.
+/// From V8 12.3 on, `FUZZTEST_PRNG_SEED` (43 `A`s) seeds the fuzz tests that run as ordinary tests.
 const UNITTESTS_12_3: SuiteRules = SuiteRules {
     env: &[(
         "FUZZTEST_PRNG_SEED",
@@ -607,7 +611,7 @@ const V13_2: Dialect = Dialect {
         whole_command: true,
         ..V12_9.contradictions
     },
-    // The type of the device, on Android.
+    // The Android device type.
     none_variables: &["device_type"],
     timeouts: Timeouts {
         builds: BUILDS_13_2,
@@ -693,7 +697,7 @@ const V13_7: Dialect = Dialect {
     ..V13_5
 };
 
-/// The harness comes before the files in `// Files:`.
+/// In V8 13.8, mjsunit's harness comes before the files in `// Files:`.
 const SUITES_13_8: Suites = Suites::with(
     &SUITES_13_7,
     &[SuiteRules {

@@ -1,4 +1,4 @@
-//! The rules of one version, also about how a build's configuration becomes properties for the
+//! The rules of one V8 version, including how a build's configuration maps to properties for the
 //! runner and variables for status files.
 
 use std::time::Duration;
@@ -18,19 +18,20 @@ pub struct Dialect {
     pub order: &'static [Part],
     /// The mode's flags in debug builds.
     pub debug_flags: &'static [&'static str],
-    /// Further flags of debug builds that have a property (V8 11.1 `_custom_debug_mode`).
+    /// Additional flags for debug builds with a given property (V8 11.1 `_custom_debug_mode`).
     pub debug_flags_by_property: &'static [(Property, &'static str)],
     /// The mode's flags in release builds.
     pub release_flags: &'static [&'static str],
-    /// Flags of the runner itself, after the mode's.
+    /// Flags that the runner adds after the mode's.
     pub runner_flags: &'static [&'static str],
-    /// Flags of the runner itself when the number fuzzer runs the tests.
+    /// Flags that the runner adds when the number fuzzer runs the tests.
     pub number_fuzzer_flags: &'static [&'static str],
     /// The flags of `--gc-stress`.
     pub gc_stress_flags: &'static [&'static str],
     /// Extra flags of builds with AddressSanitizer.
     pub asan_flags: &'static [&'static str],
-    /// Whether only tests that d8 runs get [`Self::asan_flags`], after all other extra flags (V8 12.2).
+    /// Whether [`Self::asan_flags`] apply only to tests that d8 runs, after all other extra flags
+    /// (V8 12.2).
     pub asan_flags_for_d8: bool,
     /// The tests that predictable builds run.
     pub predictable: Predictable,
@@ -40,26 +41,29 @@ pub struct Dialect {
     pub no_snapshot_flags: &'static [&'static str],
     /// How a build's configuration is read.
     pub build: BuildRules,
-    /// Further words of `ASAN_OPTIONS` in builds whose parts are shared libraries.
+    /// Additional `ASAN_OPTIONS` for component (shared library) builds.
     pub asan_options_of_components: &'static [&'static str],
     /// Whether builds with `memory_corruption_api` run without LeakSanitizer (V8 15.6).
-    pub corruption_api_leaks: bool,
+    pub corruption_api_disables_lsan: bool,
     /// The environment variables of builds with `sandbox_hardware_support` (V8 15.6).
     pub hardware_sandbox_env: &'static [(&'static str, &'static str)],
     /// Status variables, each with the extra flag that makes it true.
     pub flag_variables: &'static [(&'static str, &'static str)],
-    /// Whether FUZZTEST_PRNG_SEED, in suites that set it, is the test's random seed in Base64 (after V8 13.8).
+    /// Whether FUZZTEST_PRNG_SEED, in suites that set it, is the test's random seed in Base64
+    /// (after V8 13.8).
     pub seeds_fuzz_tests: bool,
-    /// Whether tests get their files by paths relative to the root (V8 15.6).
+    /// Whether test files are passed as paths relative to the root (V8 15.6).
     pub relative_paths: bool,
-    /// The path of the tree's symbolizer, relative to the root, in arm64 builds that run on arm64. `None` if they use
-    /// the same symbolizer as other builds (V8 13.8).
+    /// The path of the tree's symbolizer, relative to the root, in arm64 builds that run on arm64.
+    /// `None` if they use the same symbolizer as other builds (V8 13.8).
     pub arm64_symbolizer: Option<&'static str>,
-    /// Time limits of tests.
+    /// The test timeouts.
     pub timeouts: Timeouts,
-    /// Time between SIGTERM and SIGKILL when a test times out (V8 10.6: [`TERM_GRACE`]). `None` means SIGKILL at once.
+    /// The grace period between SIGTERM and SIGKILL when a test times out (V8 10.6:
+    /// [`TERM_GRACE`]). `None` means an immediate SIGKILL.
     pub term_grace: Option<Duration>,
-    /// Constants of conditions besides the variants' names, for trees whose `statusfile.py` does not list them.
+    /// The constants available to conditions besides variant names, for trees whose `statusfile.py`
+    /// does not list them.
     pub constants: &'static [&'static str],
     /// Variables that are false even if a variant has the same name.
     pub variables: &'static [&'static str],
@@ -71,70 +75,75 @@ pub struct Dialect {
     pub variants: &'static [(&'static str, &'static [&'static str])],
     /// The variants that run first.
     pub slow_variants: &'static [&'static str],
-    /// Aliases of variants, for trees that have no table of them. `dev` is the default of `--variants`.
+    /// Variant aliases, for trees that have no table of them. `dev` is the default for
+    /// `--variants`.
     pub aliases: &'static [(&'static str, &'static [&'static str])],
-    /// How flags that contradict each other are recognised.
+    /// How contradictory flags are detected.
     pub contradictions: Contradictions,
-    /// Whether a test marked HEAVY also counts as marked SLOW (V8 9.3 to 12.0).
+    /// Whether HEAVY implies SLOW (V8 9.3 to 12.0).
     pub heavy_is_slow: bool,
     /// Whether HEAVY tests run before SLOW ones (V8 12.1).
     pub heavy_first: bool,
-    /// Whether outcomes of status files filter tests before variants are applied as well as after (until V8 10.4).
+    /// Whether status file outcomes filter tests before variants are applied as well as after
+    /// (until V8 10.4).
     pub filters_before_variants: bool,
-    /// Whether the base name of a message test ends in `.js` whatever its file's extension is.
+    /// Whether the base name of a message test ends in `.js` regardless of its file's extension.
     pub message_basename_is_js: bool,
     /// The placeholders of message test templates, and the output lines that are ignored.
     pub templates: Templates,
     /// Whether a webkit test passes if it prints nothing and its exit code is 0 (V8 10.4).
     pub blank_webkit_passes: bool,
-    /// Whether the judge of inspector checks the exit code. The judge of webkit always does.
+    /// Whether the inspector judge checks the exit code. The webkit judge always does.
     pub lines_exit_code_counts: bool,
-    /// Whether the judges of webkit, inspector and message ignore lines that start with `WARNING: linker:`.
+    /// Whether the webkit, inspector and message judges ignore lines that start with `WARNING:
+    /// linker:`.
     pub skip_linker_warnings: bool,
-    /// Whether the judges of webkit and inspector ignore lines that start with `###`.
+    /// Whether the webkit and inspector judges ignore lines that start with `###`.
     pub lines_skip_hashes: bool,
-    /// Whether the judges of webkit and inspector ignore the warnings about all unknown flags (V8 15.6).
+    /// Whether the webkit and inspector judges ignore all warnings about unknown flags (V8 15.6).
     pub lines_skip_unknown_flags: bool,
-    /// Whether the judges of webkit and inspector compare every block between `==` lines (V8 15.6).
+    /// Whether the webkit and inspector judges compare every block between `==` lines (V8 15.6).
     pub lines_every_block: bool,
-    /// The rules of the suite filecheck.
+    /// The rules of the filecheck suite.
     pub filecheck: FileCheckRules,
-    /// Whether the judge of message checks the exit code.
+    /// Whether the message judge checks the exit code.
     pub template_exit_code_counts: bool,
-    /// The rules of V8's own suite test262.
+    /// The rules of V8's test262 suite.
     pub test262: Test262Rules,
     /// Where builds are, and whether they have a configuration.
     pub layout: Layout,
-    /// The words of status files, for trees whose `statusfile.py` does not list them.
+    /// The keywords of status files, for trees whose `statusfile.py` does not list them.
     pub vocabulary: Vocabulary,
     /// The syntax of status files.
     pub status_syntax: Syntax,
     /// Whether SLOW tests are skipped.
     pub skips_slow: bool,
-    /// Whether flags in sources can be quoted as for a shell.
+    /// Whether flags in sources support shell quoting.
     pub quoted_flags: bool,
-    /// Whether flags from `--extra-flags` are kept even if they are in [`SuiteRules::removed_flags`].
+    /// Whether flags from `--extra-flags` are kept even if they are in
+    /// [`SuiteRules::removed_flags`].
     pub keeps_extra_flags: bool,
     /// How tests are divided among shards.
     pub sharding: Sharding,
-    /// Whether tests get `--random-seed=`.
+    /// Whether `--random-seed=` is passed to tests.
     pub passes_seed: bool,
-    /// Whether the tests of suites that only run in the variant `default` run even if it is not selected.
-    pub default_suites_always: bool,
+    /// Whether suites that run only in the `default` variant run even if that variant is not
+    /// selected.
+    pub always_runs_default_only_suites: bool,
     /// test262: flags by feature, for trees whose `testcfg.py` has no such table.
     pub feature_flags: &'static [(&'static str, &'static str)],
-    /// Whether a flaky test, which fails and passes in a rerun, makes the run fail (V8 12.0 testproc/progress.py),
-    /// unless `--flaky` overrides it.
+    /// Whether a flaky test, which fails and then passes on a rerun, fails the run (V8 12.0
+    /// testproc/progress.py), unless `--flaky` overrides this.
     pub flaky_fails: bool,
-    /// Whether `test_schedule.log` and `memory_stats.log` are written beside `--json-report` (V8 12.0
-    /// base_runner.py).
+    /// Whether `test_schedule.log` and `memory_stats.log` are written beside `--json-report` (V8
+    /// 12.0 base_runner.py).
     pub writes_logs: bool,
 }
 
 /// The tests that predictable builds run, and how they are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Predictable {
-    /// All tests. Runs that print no hash of their allocations count as equal (until V8 6.5).
+    /// All tests. Runs that print no allocation hash are treated as equal (until V8 6.5).
     All,
     /// Tests that are not expected to fail (V8 6.6 to 7.0).
     Positive,
@@ -142,29 +151,34 @@ pub enum Predictable {
     PositiveOnD8,
 }
 
-/// How flags that contradict each other are recognised (V8 `objects/testcase.py`, `expected_outcomes`).
+/// How contradictory flags are detected (V8 `objects/testcase.py`, `expected_outcomes`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Contradictions {
-    /// Whether words that do not start with `--` are ignored, and whether a flag contradicts its own negation (V8 9.3).
+    /// Whether arguments that do not start with `--` are ignored, and a flag contradicts its
+    /// negation (V8 9.3).
     pub negations: bool,
-    /// Whether a test's flag does not contradict an extra flag that is the very same flag (V8 12.7).
+    /// Whether a test's flag is compatible with an identical extra flag (V8 12.7).
     pub same_flag_agrees: bool,
-    /// Whether all flags of the command line count rather than only those of the file, and whether V8's flags that
-    /// switch off its own check are respected (V8 13.2).
+    /// Whether all flags on the command line are checked rather than only the file's, and V8's
+    /// flags that disable its check are respected (V8 13.2).
     pub whole_command: bool,
-    /// Whether a flag with a value, such as `--size=1`, has no negation (V8 15.6 `variants.py`, `negate_flag`).
+    /// Whether a flag with a value, such as `--size=1`, has no negation (V8 15.6 `variants.py`,
+    /// `negate_flag`).
     pub values_lack_negation: bool,
-    /// Whether `--fuzzing` switches the check off for all flags, not only for those after it (V8 15.6).
+    /// Whether `--fuzzing` disables the check for all flags, not only for those after it (V8 15.6).
     pub fuzzing_covers_all: bool,
-    /// Whether `--no-abort-on-contradictory-flags` switches the check off for the flags after it (until V8 13.8).
+    /// Whether `--no-abort-on-contradictory-flags` disables the check for the flags after it (until
+    /// V8 13.8).
     pub no_abort_switch: bool,
-    /// Whether `--flag-processing-mode=ignore-contradictions` does (V8 15.6).
+    /// Whether `--flag-processing-mode=ignore-contradictions` disables the check for the flags
+    /// after it (V8 15.6).
     pub processing_mode_switch: bool,
-    /// Whether `--allow-overwriting-for-next-flag` switches the check off for one flag (until V8 13.8).
+    /// Whether `--allow-overwriting-for-next-flag` disables the check for one flag (until V8 13.8).
     pub overwriting_switch: bool,
 }
 
-/// What the suite filecheck checks besides stdout (V8 `outproc/filecheck.py`, `test/filecheck/testcfg.py`).
+/// What the filecheck suite checks besides stdout (V8 `outproc/filecheck.py`,
+/// `test/filecheck/testcfg.py`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileCheckRules {
     /// The exit codes that tests must have.
@@ -173,36 +187,38 @@ pub struct FileCheckRules {
     pub with_stderr: bool,
 }
 
-/// The exit codes that tests of the suite filecheck must have.
+/// The exit codes that filecheck tests must have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileCheckExit {
     /// Any (until V8 13.8).
     Any,
     /// 0 for all tests.
     Zero,
-    /// Not 0 for tests whose names begin with `crash`, and 0 for the others (V8 14.3).
+    /// Non-zero for tests whose names start with `crash`, and 0 for the others (V8 14.3).
     ByName,
-    /// Some tests must not exit with 0, but the suite's `testcfg.py` chooses them by a rule that is not known.
+    /// Some tests must exit with a non-zero code, but the suite's `testcfg.py` selects them by an
+    /// unrecognised rule.
     Unknown,
 }
 
-/// The placeholders of message test templates, and the output lines that are ignored (V8 `outproc/message.py`).
+/// The placeholders of message test templates, and the output lines that are ignored (V8
+/// `outproc/message.py`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Templates {
-    /// Whether `{ADDRESS}` stands for an address (V8 11.6).
+    /// Whether the `{ADDRESS}` placeholder is supported (V8 11.6).
     pub addresses: bool,
     /// Whether `{NUMBER}` may be negative (V8 13.5).
     pub negative_numbers: bool,
     /// Lines of output that are ignored.
     pub ignored_lines: &'static [&'static str],
-    /// Beginnings of further lines that are ignored (V8 15.6).
+    /// Prefixes of additional lines that are ignored (V8 15.6).
     pub ignored_prefixes: &'static [&'static str],
 }
 
-/// The rules of V8's own suite test262 (`test/test262/testcfg.py`).
+/// The rules of V8's test262 suite (`test/test262/testcfg.py`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Test262Rules {
-    /// Whether a test with the flag `raw` gets no harness (V8 10.9).
+    /// Whether a test with the flag `raw` runs without the harness (V8 10.9).
     pub raw_has_no_harness: bool,
     /// The harness file of tests with the flag `async` (V8 11.3).
     pub async_file: Option<&'static str>,
@@ -212,44 +228,47 @@ pub struct Test262Rules {
     pub splits_feature_flags: bool,
     /// Whether an asynchronous test must print that it is complete (V8 11.8).
     pub async_must_complete: bool,
-    /// Whether a test of `staging` is listed once if V8 has its own version of it (V8 12.7).
+    /// Whether a test in `staging` is listed only once if V8 has a local version of it (V8 12.7).
     pub local_staging_once: bool,
-    /// Whether a test with the flag `CanBlockIsFalse` gets `--no-can-block` (after V8 13.8).
+    /// Whether a test with the flag `CanBlockIsFalse` runs with `--no-can-block` (after V8 13.8).
     pub no_can_block: bool,
 }
 
-/// Time limits of tests: the default in seconds, and factors.
+/// Test timeouts: the default in seconds, and the factors that scale it.
 #[derive(Clone, Copy, Debug)]
 pub struct Timeouts {
-    /// The time limit in seconds before all factors, unless `--timeout` sets it.
+    /// The base timeout in seconds, unless `--timeout` overrides it.
     pub default: f64,
-    /// The factor of debug builds.
+    /// The factor for debug builds.
     pub debug: f64,
-    /// The factor of slow architectures.
+    /// The factor for slow architectures.
     pub slow_arch: f64,
     /// The slow architectures, for trees that have no SLOW_ARCHS.
     pub slow_archs: &'static [&'static str],
-    /// Factors of builds by the status variable that is true for them, for trees that have no such table. [`SANITIZED`]
-    /// stands for any sanitizer.
+    /// The factors for builds in which a given status variable is true, for trees that have no such
+    /// table. [`SANITIZED`] matches any sanitizer.
     pub builds: &'static [(&'static str, f64)],
-    /// Factors of words on the command line. A word that occurs several times counts once.
+    /// The factors for command-line arguments. A factor applies once, even if its argument is
+    /// repeated.
     pub words: &'static [(&'static str, f64)],
-    /// Whether [`Self::words`] also count if only the test's source has them.
-    pub words_in_source: bool,
-    /// The factor of tests marked SLOW.
+    /// Whether [`Self::words`] also apply if they occur only in the test's source.
+    pub args_in_source: bool,
+    /// The factor for tests marked SLOW.
     pub slow: f64,
-    /// A factor of all tests.
+    /// A factor for all tests.
     pub always: f64,
 }
 
 impl Timeouts {
-    /// Returns the product of the factors of the words in a command line. `source` has the flags from the test's source.
-    pub fn factor_of_words(&self, args: &[Arg], source: &[String]) -> f64 {
+    /// Returns the product of the factors for a command line's arguments. `source` contains the
+    /// flags from the test's source.
+    pub fn factor_for_args(&self, args: &[Arg], source: &[String]) -> f64 {
         let mut product = 1.0;
         for (word, factor) in self.words {
             let is_word = |arg: &&Arg| matches!(arg, Arg::Text(text) if text == word);
-            // `args` includes the source's flags. Where these do not count, the word must occur once more.
-            let ignored = !self.words_in_source && source.iter().any(|flag| flag == word);
+            // `args` includes the source's flags. If those are to be ignored, the factor applies
+            // only if the argument also occurs elsewhere.
+            let ignored = !self.args_in_source && source.iter().any(|flag| flag == word);
             if args.iter().filter(is_word).count() > usize::from(ignored) {
                 product *= factor;
             }
@@ -258,7 +277,7 @@ impl Timeouts {
     }
 }
 
-/// V8's name, among its factors for time limits, for builds with any sanitizer.
+/// The name for builds with any sanitizer in V8's table of timeout factors.
 pub const SANITIZED: &str = "use_sanitizer";
 
 /// Where builds are, and whether they have a configuration.
@@ -270,33 +289,34 @@ pub enum Layout {
     PerMode,
 }
 
-/// The rules of one version about builds.
+/// One version's rules for builds.
 #[derive(Clone, Copy, Debug)]
 pub struct BuildRules {
-    /// The keys of `v8_build_config.json`, unless the tree's own runner lists them.
+    /// The keys of `v8_build_config.json`, unless the upstream runner lists them.
     pub keys: ConfigKeys,
     /// The key of the architecture.
     pub arch_key: &'static str,
-    /// The properties that the runner itself uses, with the status variable that holds each. `!` before a variable
-    /// negates it. A property that is not listed never holds.
+    /// The properties that the runner itself uses, each with its status variable. A leading `!`
+    /// negates the variable. A property that is not listed is always false.
     pub properties: &'static [(Property, &'static str)],
-    /// Names that variables had in earlier versions, with their present names; `!` negates as above. Conditions of
-    /// trees with no known version may use both.
+    /// Former variable names, each with its current name; `!` negates as above. Conditions in trees
+    /// of unknown version may use both.
     pub renamed: &'static [(&'static str, &'static str)],
     /// The meaning of `dcheck_always_on` in a build without `is_debug`.
     pub dchecks: Dchecks,
-    /// When a run counts as one on a simulator.
+    /// How to detect that tests run on a simulator.
     pub simulator: Simulator,
-    /// When a build counts as one without SIMD (`no_simd_hardware`).
+    /// How to detect a build without SIMD (`no_simd_hardware`).
     pub no_simd: NoSimd,
 }
 
 /// The keys of `v8_build_config.json`.
 #[derive(Clone, Copy, Debug)]
 pub enum ConfigKeys {
-    /// These keys, each of which gives a status variable.
+    /// These keys, each of which defines a status variable.
     Named(&'static [ConfigKey]),
-    /// All keys of the configuration; each is a status variable of the same name (V8 11.5 `build_config.py`).
+    /// All keys of the configuration; each is a status variable of the same name (V8 11.5
+    /// `build_config.py`).
     Every {
         /// The keys without which V8's runner does not start.
         required: &'static [&'static str],
@@ -310,7 +330,7 @@ pub enum ConfigKeys {
 pub struct ConfigKey {
     /// The key.
     pub key: &'static str,
-    /// The status variable that the key gives.
+    /// The status variable that the key defines.
     pub variable: &'static str,
     /// Whether the variable is the negation of the key.
     pub inverted: bool,
@@ -329,9 +349,9 @@ pub enum Property {
     Asan,
     /// The build has control flow integrity checks.
     Cfi,
-    /// The build's parts are shared libraries.
+    /// The build consists of shared libraries.
     ComponentBuild,
-    /// The build checks assertions, whatever its mode.
+    /// The build checks assertions, regardless of its mode.
     Dchecks,
     /// The build is a debug build.
     Debug,
@@ -345,18 +365,18 @@ pub enum Property {
     NoSnapshot,
     /// The build is for predictable runs.
     Predictable,
-    /// The build's slow assertions can be switched on.
+    /// The build supports enabling slow assertions.
     SlowDchecks,
     /// The build has ThreadSanitizer.
     Tsan,
     /// The build has UndefinedBehaviorSanitizer.
     Ubsan,
-    /// The build's heap verifier can be switched on.
+    /// The build supports enabling the heap verifier.
     VerifyHeap,
 }
 
 impl Property {
-    /// The properties that stand for sanitizers.
+    /// The sanitizer properties.
     pub const SANITIZERS: [Self; 5] = [Self::Asan, Self::Cfi, Self::Msan, Self::Tsan, Self::Ubsan];
 }
 
@@ -367,12 +387,12 @@ pub enum Dchecks {
     Ignored,
     /// Status files see `mode == debug`.
     StatusOnly,
-    /// Status files see `mode == debug`, and the build has a mode of its own, `release+dchecks`, with the time limits
-    /// of a debug build.
+    /// Status files see `mode == debug`, and the build has a separate mode, `release+dchecks`, with
+    /// the timeouts of a debug build.
     Mode,
 }
 
-/// When a run counts as one on a simulator.
+/// How to detect that tests run on a simulator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Simulator {
     /// If the build's `target_cpu` is not its `v8_target_cpu`.
@@ -383,7 +403,7 @@ pub enum Simulator {
     Foreign(&'static [&'static str]),
 }
 
-/// When a build counts as one without SIMD.
+/// The conditions under which a build is treated as lacking SIMD.
 #[derive(Clone, Copy, Debug)]
 pub struct NoSimd {
     /// One of these is among the extra flags.
@@ -392,7 +412,7 @@ pub struct NoSimd {
     pub archs: &'static [&'static str],
     /// The build is for loong64, and runs on a simulator or on a processor without LSX (V8 15.6).
     pub without_lsx: bool,
-    /// The build's architecture is one of these and it does not use MSA on revision 6. For these architectures, nothing
-    /// else counts.
+    /// The build's architecture is one of these and it does not use MSA on revision 6. The other
+    /// conditions do not apply to these architectures.
     pub archs_without_msa: &'static [&'static str],
 }

@@ -23,12 +23,12 @@ pub enum Part {
     Status,
 }
 
-/// The suites that a version knows: its own, and those of the version it builds on.
+/// The suites of a version: those that it defines, and those inherited from its base version.
 #[derive(Clone, Copy, Debug)]
 pub struct Suites {
     /// Suites that are new, or that differ from those of [`Self::base`].
     own: &'static [SuiteRules],
-    /// The version's other suites.
+    /// The inherited suites.
     base: Option<&'static Suites>,
 }
 
@@ -38,7 +38,7 @@ impl Suites {
         Self { own, base: None }
     }
 
-    /// Creates the suites of `base`, in which `own` replaces suites of the same name and adds others.
+    /// Extends `base` with `own`, which replaces suites of the same name.
     pub const fn with(base: &'static Suites, own: &'static [SuiteRules]) -> Self {
         Self {
             own,
@@ -58,19 +58,20 @@ impl Suites {
 pub struct SuiteRules {
     /// The name of the suite's directory.
     pub name: &'static str,
-    /// The name of the shell that runs the tests; empty if each test names its own.
+    /// The name of the shell that runs the tests, or empty if it depends on the test.
     pub shell: &'static str,
-    /// Flags of the shell before all parts.
+    /// Shell flags that precede all other parts of the command line.
     pub shell_flags: &'static [&'static str],
-    /// The directories to walk, relative to the suite's.
+    /// The directories to walk, relative to the suite's directory.
     pub test_dirs: &'static [&'static str],
     /// Extensions of tests, with the dot. The first one wins where a test exists with several.
     pub extensions: &'static [&'static str],
     /// Names of files that are not tests, at any depth, unless the suite's `testcfg.py` lists them.
     pub excluded_files: &'static [&'static str],
-    /// Names of directories that are not walked, at any depth, unless the suite's `testcfg.py` lists them.
+    /// Names of directories that are not walked, at any depth, unless the suite's `testcfg.py`
+    /// lists them.
     pub excluded_dirs: &'static [&'static str],
-    /// Names of further directories that are not walked in builds without internationalization.
+    /// Names of additional directories that are not walked in builds without internationalization.
     pub excluded_dirs_without_i18n: &'static [&'static str],
     /// Suffixes of file names that are not tests.
     pub excluded_suffixes: &'static [&'static str],
@@ -78,36 +79,39 @@ pub struct SuiteRules {
     pub before: &'static [&'static str],
     /// Files that are loaded after the test, relative to the suite's directory.
     pub after: &'static [&'static str],
-    /// A file after [`Self::before`] when the number fuzzer runs the tests, relative to the suite's directory.
+    /// A file that is loaded after [`Self::before`] when the number fuzzer runs the tests, relative
+    /// to the suite's directory.
     pub number_fuzzer_file: Option<&'static str>,
-    /// Whether `// NO HARNESS` and `--no-harness` leave [`Self::before`] out.
+    /// Whether `// NO HARNESS` and `--no-harness` omit [`Self::before`].
     pub harness_optional: bool,
     /// Whether the source's `// Files:` come before [`Self::before`] rather than after.
     pub files_first: bool,
-    /// The directives that sources may have.
+    /// The directives that the suite's sources may contain.
     pub directives: Directives,
     /// The suite's flags.
     pub flags: &'static [&'static str],
-    /// Flags that the suite's shell never gets, except as [`super::Dialect::keeps_extra_flags`] allows.
+    /// Flags that are never passed to the suite's shell, except as
+    /// [`super::Dialect::keeps_extra_flags`] allows.
     pub removed_flags: &'static [&'static str],
-    /// Whether `--isolates` doubles the files.
+    /// Whether `--isolates` repeats the files.
     pub isolates: bool,
     /// How output is judged.
     pub judging: Judging,
-    /// Environment variables that tests get.
+    /// Environment variables that are set for tests.
     pub env: &'static [(&'static str, &'static str)],
     /// Environment variables that are removed for tests.
     pub unset_env: &'static [&'static str],
-    /// The order of a command line's parts; empty if it is the version's.
+    /// The order of a command line's parts, or empty to use the version's order.
     pub order: &'static [Part],
     /// How tests are found.
     pub listing: Listing,
     /// The variants that tests run in.
     pub variants: SuiteVariants,
-    /// The subdirectories of [`Self::test_dirs`] that have tests; empty means all.
+    /// The subdirectories of [`Self::test_dirs`] that contain tests; empty means all.
     pub top_dirs: &'static [&'static str],
-    /// The name of a file that is loaded before the test from each directory on the path to the test that has one.
-    pub script_of_dirs: Option<&'static str>,
+    /// The name of a per-directory script. It is loaded before the test from each directory on the
+    /// test's path that contains it.
+    pub per_directory_script: Option<&'static str>,
     /// Flags before those of a test's source, unless the suite's tables have flags for the test.
     pub source_flags: &'static [&'static str],
     /// Whether the suite's `testcfg.py` has tables of flags by proposal.
@@ -121,39 +125,41 @@ pub enum Listing {
     Files,
     /// `*.pyt` files in the suite's directory generate the tests.
     Templates {
-        /// The word that makes the shell expect an error.
+        /// The argument that makes the shell expect an error.
         throws: &'static str,
-        /// Whether the error's name follows the word (V8 3).
+        /// Whether the error's name follows that argument (V8 3).
         expectation: bool,
-        /// Whether each `*.js` in the directory is a test as well, whose error may be in `preparser.expectation` (until
-        /// V8 5.0).
+        /// Whether each `*.js` in the directory is a test as well, whose error may be in
+        /// `preparser.expectation` (until V8 5.0).
         files: bool,
     },
-    /// Each file below some directories is a test, for a shell with the directory in its name.
+    /// Each file below certain directories is a test, run by a shell that is named after the
+    /// directory.
     Fuzzer {
         /// The directories, unless the suite's `testcfg.py` lists them.
         dirs: &'static [&'static str],
-        /// The directories of a file that are in the shell's name.
+        /// Which of a file's directories make up the shell's name.
         named_by: NamedBy,
     },
     /// The suite's shell lists its tests.
     Binary(Format),
     /// The suite's shell is the only test.
     ShellItself,
-    /// Python scripts, which the interpreter runs and which run the suite's shell.
+    /// Each test is a Python script that runs the suite's shell.
     Python,
     /// `shell_test_runner` and the files of `benchmarks`, below `data/src`.
     SimdJs,
     /// Kraken, Octane and SunSpider.
     Benchmarks {
-        /// Whether `octane/gbemu-part1` loads its second part. From V8 11.7 on it does not, by a mistake in V8.
+        /// Whether `octane/gbemu-part1` loads its second part. From V8 11.7 on it does not, because
+        /// of a bug in V8.
         second_gbemu: bool,
     },
     /// The suite has no tests.
     Nothing,
 }
 
-/// The directories of a fuzzer's file that are in its shell's name, `v8_simple_NAME_fuzzer`.
+/// Which of a fuzzer file's directories make up its shell's name, `v8_simple_NAME_fuzzer`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NamedBy {
     /// The first directory.
@@ -167,7 +173,8 @@ pub enum NamedBy {
 pub enum SuiteVariants {
     /// All selected variants.
     All,
-    /// All selected variants. If the suite's `testcfg.py` names this variant, also this one even if it is not selected.
+    /// All selected variants, plus this one if the suite's `testcfg.py` mentions it, even if it is
+    /// not selected.
     And(&'static str),
     /// Only `default`.
     Default,
@@ -177,7 +184,7 @@ pub enum SuiteVariants {
     Fast,
 }
 
-/// The directives that a suite's sources may have.
+/// The directives that a suite's sources may contain.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Directives {
     /// Whether `// Flags:` is read.
@@ -192,7 +199,7 @@ pub struct Directives {
     pub module: bool,
     /// Whether `META:` is read: scripts and timeout of web platform tests.
     pub meta: bool,
-    /// Whether flags can be quoted as for a shell even if [`super::Dialect::quoted_flags`] is false.
+    /// Whether flags support shell quoting even if [`super::Dialect::quoted_flags`] is false.
     pub quoted: bool,
 }
 
@@ -201,7 +208,8 @@ pub struct Directives {
 pub enum Judging {
     /// By the exit code.
     ExitCode,
-    /// By the exit code. 255 passes too: the fuzzer does not accept its input (V8 13.5 `outproc/fuzzer.py`).
+    /// By the exit code. Code 255, which means that the fuzzer rejected its input, passes too (V8
+    /// 13.5 `outproc/fuzzer.py`).
     Fuzzer,
     /// Against `NAME.out`, a template.
     Template,
@@ -210,17 +218,19 @@ pub enum Judging {
         /// Whether lines of that file that start with `#` are comments.
         comments: bool,
     },
-    /// By the CHECK lines in the test's own file (V8 13.7 `outproc/filecheck.py`).
+    /// By the CHECK lines in the test file (V8 13.7 `outproc/filecheck.py`).
     FileCheck,
     /// By test262's frontmatter, as V8 reads it.
     Test262,
     /// By the exit code and the word `FAILED!`. Tests whose name ends in `-n` must fail.
     Failed,
-    /// promises-aplus: by what the suite's runner prints. Tests with `@negative` in their source must fail.
+    /// promises-aplus: by what the suite's runner prints. Tests with `@negative` in their source
+    /// must fail.
     Promises,
     /// mkgrokdump: against `tools/v8heapconst.py`.
     GrokDump,
-    /// mkgrokdump: by the length of the output and the names it must contain (V8 11.7 `outproc/mkgrokdump.py`).
+    /// mkgrokdump: by the length of the output and the names it must contain (V8 11.7
+    /// `outproc/mkgrokdump.py`).
     PlausibleGrokDump,
 }
 

@@ -11,7 +11,7 @@ use crate::expectations::{Syntax, Vocabulary};
 use crate::files::binary::Format;
 use crate::kit::options::Sharding;
 
-/// The base of all suites, which state only their differences from it.
+/// The default rules for all suites. Each suite specifies only its differences from them.
 pub(super) const SUITE: SuiteRules = SuiteRules {
     name: "",
     shell: "d8",
@@ -38,7 +38,7 @@ pub(super) const SUITE: SuiteRules = SuiteRules {
     listing: Listing::Files,
     variants: SuiteVariants::All,
     top_dirs: &[],
-    script_of_dirs: None,
+    per_directory_script: None,
     source_flags: &[],
     proposals: false,
 };
@@ -53,7 +53,7 @@ const NO_DIRECTIVES: Directives = Directives {
     quoted: false,
 };
 
-/// Tests can have `// Flags:`, and no other directive.
+/// Only the `// Flags:` directive is supported.
 pub(super) const ONLY_FLAGS: Directives = Directives {
     flags: true,
     ..NO_DIRECTIVES
@@ -106,7 +106,7 @@ pub(super) const INTL: SuiteRules = SuiteRules {
         ..ONLY_FLAGS
     },
     flags: &["--allow-natives-syntax"],
-    // V8's runner deletes it from its own environment (https://crbug.com/v8/8845).
+    // V8's runner deletes this variable from its environment (https://crbug.com/v8/8845).
     unset_env: &["LC_ALL"],
     ..SUITE
 };
@@ -152,7 +152,7 @@ pub(super) const TEST262: SuiteRules = SuiteRules {
     ..SUITE
 };
 
-/// The parts for tests that get neither the mode's flags nor the variant's.
+/// The command-line parts for tests that run without the mode's or the variant's flags.
 const PLAIN: &[Part] = &[Part::Files, Part::Seed, Part::Extra];
 
 pub(super) const MOZILLA: SuiteRules = SuiteRules {
@@ -164,7 +164,7 @@ pub(super) const MOZILLA: SuiteRules = SuiteRules {
     excluded_files: &["browser.js", "shell.js", "jsref.js", "template.js"],
     excluded_dirs: &["CVS", ".svn"],
     before: &["mozilla-shell-emulation.js"],
-    script_of_dirs: Some("shell.js"),
+    per_directory_script: Some("shell.js"),
     flags: &["--expose-gc"],
     isolates: false,
     judging: Judging::Failed,
@@ -201,7 +201,7 @@ pub(super) const FUZZER: SuiteRules = SuiteRules {
     ..SUITE
 };
 
-/// The directories of all versions until 13.2. A tree need not have all of them.
+/// The fuzzer directories of all versions until 13.2. A given tree may contain only some of them.
 const FUZZERS: &[&str] = &[
     "inspector",
     "json",
@@ -312,7 +312,7 @@ pub(super) const SUITES_9_2: Suites = Suites::new(&[
     WASM_API_TESTS,
 ]);
 
-/// Creates a key whose variable is shown under its own name.
+/// Creates a key whose variable is listed by name under "Autodetected".
 pub(super) const fn key(key: &'static str, variable: &'static str) -> ConfigKey {
     ConfigKey {
         key,
@@ -323,7 +323,7 @@ pub(super) const fn key(key: &'static str, variable: &'static str) -> ConfigKey 
     }
 }
 
-/// Creates a key whose variable is not shown.
+/// Creates a key whose variable is not listed under "Autodetected".
 pub(super) const fn hidden_key(
     name: &'static str,
     variable: &'static str,
@@ -405,7 +405,7 @@ const CONSTANTS: &[&str] = &[
     "r5",
     "r6",
     "riscv64",
-    // Constants of other versions. A constant that no condition names has no effect.
+    // Constants from other versions. Unused constants have no effect.
     "android_arm",
     "android_arm64",
     "android_ia32",
@@ -432,7 +432,7 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
     slow_archs: &[
         "arm", "arm64", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "riscv64",
     ],
-    // ThreadSanitizer counts here, and again as a sanitizer.
+    // ThreadSanitizer builds get two factors: one for `tsan`, and one for any sanitizer.
     builds: &[
         ("lite_mode", 2.0),
         ("predictable", 4.0),
@@ -446,7 +446,7 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
         ("--no-opt", 2.0),
         ("--noenable-vfp3", 2.0),
     ],
-    words_in_source: true,
+    args_in_source: true,
     slow: 4.0,
     always: 1.0,
 };
@@ -481,7 +481,7 @@ const PROPERTIES: &[(Property, &str)] = &[
     (Property::VerifyHeap, "verify_heap"),
 ];
 
-/// The version from which these rules hold.
+/// The version from which these rules apply.
 pub(super) const VERSIONS: &[Since] = &[Since::new(9, 2, &V9_2)];
 
 /// The rules of V8 9.2, the base of all others.
@@ -521,7 +521,8 @@ pub const V9_2: Dialect = Dialect {
         dchecks: Dchecks::Mode,
         simulator: Simulator::Configured,
         no_simd: NoSimd {
-            // V8's list of five lacks a comma between the second and third, so those two match nothing.
+            // V8's list lacks a comma between two of its flags. Python joins them into a string
+            // that matches nothing, so they are omitted here.
             flags: &[
                 "--noenable-sse3",
                 "--no-enable-ssse3",
@@ -534,7 +535,7 @@ pub const V9_2: Dialect = Dialect {
         },
     },
     asan_options_of_components: &[],
-    corruption_api_leaks: false,
+    corruption_api_disables_lsan: false,
     hardware_sandbox_env: &[],
     flag_variables: &[("optimize_for_size", "--optimize-for-size")],
     seeds_fuzz_tests: false,
@@ -628,7 +629,7 @@ pub const V9_2: Dialect = Dialect {
     quoted_flags: true,
     keeps_extra_flags: false,
     passes_seed: true,
-    default_suites_always: false,
+    always_runs_default_only_suites: false,
     sharding: Sharding::Hash,
     feature_flags: &[
         (

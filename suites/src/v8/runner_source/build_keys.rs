@@ -1,4 +1,4 @@
-//! The keys of a build's configuration, and the status variables they give.
+//! The keys of a build's configuration, and the status variables that they define.
 
 use flotilla_os::ReadRoot;
 
@@ -12,7 +12,7 @@ use crate::v8::tables::{BASE_RUNNER, BUILD_CONFIG};
 pub struct Key {
     /// The key.
     pub key: String,
-    /// The status variable that the key gives.
+    /// The status variable that the key defines.
     pub variable: String,
     /// Whether the variable is the negation of the key.
     pub inverted: bool,
@@ -43,24 +43,26 @@ pub enum Keys {
     Every {
         /// The keys without which V8's runner does not start.
         required: &'static [&'static str],
-        /// The variables that the dialect assumes if there is no build, with their values; see [`unbuilt_variables`].
+        /// The variables that the dialect assumes if there is no build, with their values; see
+        /// [`unbuilt_variables`].
         unbuilt: &'static [(&'static str, bool)],
     },
 }
 
-/// The files that may have `class BuildConfig` and the timeout factors, newer ones first.
+/// The files that may define `class BuildConfig` and the timeout factors, newest location first.
 pub(super) const CONFIG_FILES: [&str; 2] = [BUILD_CONFIG, BASE_RUNNER];
 /// The GN file whose action writes the configuration.
 const BUILD_GN: &str = "BUILD.gn";
-/// Keys whose variables have a fixed value if there is no build. Other variables are false, except inverted ones whose
-/// name does not start with `no_`.
+/// Keys whose variables have a fixed value if there is no build. Other variables are false, except
+/// inverted ones whose name does not start with `no_`.
 const UNBUILT_VALUES: [(&str, bool); 3] = [
     ("v8_enable_concurrent_marking", true),
     ("v8_enable_turbofan", true),
     ("v8_enable_webassembly", true),
 ];
 
-/// Returns the keys that a tree's runner reads, or those of its dialect if the tree has no such code.
+/// Returns the keys that a tree's runner reads, or those of its dialect if the tree has no such
+/// code.
 pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
     match dialect.build.keys {
         ConfigKeys::Every { required, unbuilt } => Keys::Every { required, unbuilt },
@@ -82,8 +84,8 @@ pub fn build_keys(root: &ReadRoot, dialect: &Dialect) -> Keys {
     }
 }
 
-/// Returns the variables of a tree without a build: the `known` ones, and the keys that only the tree's own version has,
-/// since status files may name those as well.
+/// Returns the variables for a tree without a build: the `known` ones, plus the keys specific to
+/// the tree's version, since status files may use those as well.
 pub fn unbuilt_variables(root: &ReadRoot, known: &[(&str, bool)]) -> Vec<(String, bool)> {
     let mut unbuilt: Vec<_> = known
         .iter()
@@ -102,7 +104,8 @@ fn is_text(key: &str) -> bool {
     key == "arch" || key.ends_with("cpu") || key == "mips_arch_variant"
 }
 
-/// Returns the keys that the action `v8_dump_build_config` of a BUILD.gn writes: `"KEY=$VALUE",` in its `args`.
+/// Returns the keys that the action `v8_dump_build_config` of a BUILD.gn writes: `"KEY=$VALUE",` in
+/// its `args`.
 fn gn_keys(build_gn: &str) -> Vec<String> {
     let Some(start) = build_gn.find("action(\"v8_dump_build_config\")") else {
         return Vec::new();
@@ -125,7 +128,7 @@ fn gn_keys(build_gn: &str) -> Vec<String> {
     lines.filter_map(key).collect()
 }
 
-/// Returns the status variables that the runner sets to false whatever the build: `"NAME": False` in
+/// Returns the status variables that the runner always sets to false: `"NAME": False` in
 /// `_get_statusfile_variables`. Fuzzers set some of them.
 pub fn false_variables(root: &ReadRoot) -> Vec<String> {
     let text = root.text(BASE_RUNNER).unwrap_or_default();
@@ -140,8 +143,8 @@ pub fn false_variables(root: &ReadRoot) -> Vec<String> {
     found
 }
 
-/// Finds `self.VARIABLE = build_config['KEY']`, with or without a `not`, and `"NAME": self.build_config.VARIABLE`,
-/// which gives the variable another name in status files.
+/// Finds `self.VARIABLE = build_config['KEY']`, with or without a `not`, and
+/// `"NAME": self.build_config.VARIABLE`, which gives the variable another name in status files.
 fn keys(config: &str, base_runner: &str) -> Vec<Key> {
     let config = tokens(config);
     let names = status_names(base_runner);
@@ -171,25 +174,26 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
         else {
             continue;
         };
-        // Keys of the architecture are not flags.
+        // Skip architecture keys, which are not boolean, and keys that were already found.
         if key.contains("cpu")
             || key.starts_with("mips_")
             || found.iter().any(|other| other.key == *key)
         {
             continue;
         }
-        // A variable whose name is a string further down is one that `__str__` prints.
+        // If the variable's name appears in a string further down, `__str__` prints it.
         let shown = config[at..]
             .iter()
             .any(|token| matches!(token, Token::Str(text) if text == variable));
         let unbuilt = match UNBUILT_VALUES.iter().find(|(known, _)| known == key) {
             Some((_, unbuilt)) => *unbuilt,
-            // A variable that negates a key is true, unless its name negates it again, as in `no_i18n`.
+            // A variable that negates a key is true, unless its name negates it again, as in
+            // `no_i18n`.
             None => inverted && !variable.starts_with("no_"),
         };
-        // Status files usually know a variable by its name in `BuildConfig`. If the runner passes
-        // it on only under other names, the key gives each of these as well, and its own name stays
-        // for the runner's use.
+        // Status files usually refer to a variable by its name in `BuildConfig`. If the runner
+        // exposes it only under other names, the key defines each of these as well, and the
+        // original name remains for the runner's use.
         let own = Key {
             key: key.clone(),
             variable: (*variable).into(),
@@ -197,12 +201,10 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
             shown: shown.then(|| (*variable).into()),
             unbuilt,
         };
-        let under_its_own = names
+        let keeps_name = names
             .iter()
             .any(|(name, of)| name == variable && of == variable);
-        let other = names
-            .iter()
-            .filter(|(_, of)| of == variable && !under_its_own);
+        let other = names.iter().filter(|(_, of)| of == variable && !keeps_name);
         found.extend(other.map(|(name, _)| Key {
             variable: name.clone(),
             shown: None,
@@ -213,7 +215,7 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
     found
 }
 
-/// Returns the names of status variables that are a property of the build, with the property.
+/// Returns the names of the status variables that mirror a build property, each with that property.
 fn status_names(base_runner: &str) -> Vec<(String, String)> {
     let tokens = tokens(base_runner);
     let mut found = Vec::new();

@@ -1,9 +1,9 @@
-//! Rules that a tree's own runner states in code rather than in tables: the order of a command
-//! line's parts, the factors of time limits, the words of status files, the keys of a build and the
-//! settings of a suite.
+//! Extracts the rules that the upstream runner implements in code rather than in tables: the order
+//! of a command line's parts, the timeout factors, the keywords of status files, the keys of a
+//! build and the settings of a suite.
 //!
-//! The code is read as tokens and never run. What cannot be found is `None` or empty: then the
-//! rules of the version hold ([`crate::v8::dialect`]).
+//! The code is tokenised, never executed. Anything that cannot be found is `None` or empty, in
+//! which case the version's rules apply ([`crate::v8::dialect`]).
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ use build_keys::CONFIG_FILES;
 pub use build_keys::{Key, Keys, build_keys, false_variables, unbuilt_variables};
 pub use suite_config::SuiteConfig;
 
-/// Returns the tokens of a text, without line ends; empty if it is not Python.
+/// Returns the tokens of Python source without newlines, or nothing if it cannot be tokenised.
 pub fn tokens(text: &str) -> Vec<Token<'_>> {
     let spanned: Vec<Spanned<'_>> = tokenize(text).unwrap_or_default();
     spanned
@@ -32,8 +32,8 @@ pub fn tokens(text: &str) -> Vec<Token<'_>> {
         .collect()
 }
 
-/// Returns the tokens of the first function with this name, from its `(` to the next definition. Only that part of the
-/// text is tokenized, which is a small one in V8's runner.
+/// Returns the tokens of the first function with this name, from its `(` to the next definition.
+/// Only that part of the source is tokenised, which is a small fraction of V8's runner.
 pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
     let begins_line = |at: &usize| {
         text[..*at]
@@ -74,7 +74,8 @@ pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &str) -> Option<&'t [To
     Some(&tokens[start..start + end])
 }
 
-/// Finds each occurrence of a piece of code, in which `_` stands for any token. Returns the tokens that stand there.
+/// Finds each occurrence of a code snippet in which `_` matches any token. Returns the tokens that
+/// the wildcards matched.
 pub fn captures<'t, 'a>(tokens: &'t [Token<'a>], code: &str) -> Vec<Vec<&'t Token<'a>>> {
     const ANY: Token<'_> = Token::Name("_");
     let code = bare_tokens(code);
@@ -92,13 +93,14 @@ pub fn captures<'t, 'a>(tokens: &'t [Token<'a>], code: &str) -> Vec<Vec<&'t Toke
         .collect()
 }
 
-/// The file that has the order.
+/// The file that defines the order of a command line's parts.
 pub const ORDER_FILE: &str = "tools/testrunner/objects/testcase.py";
 
 /// Returns the order of a command line's parts, if the tree has a runner that can be read.
 pub fn order(root: &ReadRoot) -> Option<Vec<Part>> {
     let text = root.text(ORDER_FILE)?;
-    // In V8 13, the flags have a method of their own. The method of the parameters calls it after the files.
+    // In V8 13, the flags are assembled by a separate method, which `_get_cmd_params` calls after
+    // the files.
     parts(&text, "_get_cmd_params").or_else(|| {
         let mut parts = parts(&text, "get_flags")?;
         parts.retain(|part| *part != Part::Files);
@@ -127,7 +129,7 @@ fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
             Some(_) => return None,
         });
     }
-    // Until V8 6.6 the seed was one of the shell's own flags.
+    // Until V8 6.6 the seed was one of the shell flags, which come first.
     if !parts.contains(&Part::Seed) {
         parts.insert(0, Part::Seed);
     }
@@ -135,9 +137,9 @@ fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
     (parts.len() > 6 && once).then_some(parts)
 }
 
-/// Returns the factors of builds for which a variable is true. From V8 11.5 on they are in the table SCALE_FACTOR, from
-/// 10.5 on in `factors` in `timeout_scalefactor`, before that in the statements of `_timeout_scalefactor`. `None` if
-/// the tree has none of these.
+/// Returns the timeout factors for builds in which a variable is true. They are in the table
+/// SCALE_FACTOR from V8 11.5 on, in `factors` in `timeout_scalefactor` from 10.5 on, and in the
+/// statements of `_timeout_scalefactor` before that. Returns `None` if the tree has none of these.
 pub fn factors(root: &ReadRoot) -> Option<Vec<(String, f64)>> {
     CONFIG_FILES.iter().find_map(|file| {
         let text = root.text(file)?;
@@ -174,26 +176,29 @@ fn factors_in_statements(body: &[Token<'_>]) -> Option<Vec<(String, f64)>> {
     (!found.is_empty()).then_some(found)
 }
 
-/// The file that lists the words of status files.
-pub const STATUS_WORDS_FILE: &str = "tools/testrunner/local/statusfile.py";
+/// The file that lists the keywords of status files.
+pub const STATUS_VOCABULARY_FILE: &str = "tools/testrunner/local/statusfile.py";
 
-/// The words and constants of a tree's status files.
+/// The keywords and constants of a tree's status files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-pub struct StatusWords {
-    /// The outcomes and modifiers, `ALWAYS` among them.
+pub struct StatusVocabulary {
+    /// The outcomes and modifiers, including `ALWAYS`.
     pub keywords: Vec<String>,
-    /// The constants of conditions that are not variants: architectures, systems, modes.
+    /// The constants available to conditions, other than variants: architectures, systems and
+    /// modes.
     pub constants: Vec<String>,
 }
 
-/// Returns the words of a tree. `None` if its runner does not list both in the form of V8 6.6 to 13.8.
-pub fn status_words(root: &ReadRoot) -> Option<StatusWords> {
-    parse_status_words(&root.text(STATUS_WORDS_FILE)?)
+/// Returns a tree's keywords and constants, or `None` if its runner does not list both in the form
+/// used by V8 6.6 to 13.8.
+pub fn status_words(root: &ReadRoot) -> Option<StatusVocabulary> {
+    parse_status_vocabulary(&root.text(STATUS_VOCABULARY_FILE)?)
 }
 
-/// Reads `for key in [NAME, ...]:`, whose names the module assigns, and `for var in ["CONSTANT", ...]:`.
-fn parse_status_words(source: &str) -> Option<StatusWords> {
-    let module = Module::read(Path::new(STATUS_WORDS_FILE), source).ok()?;
+/// Reads `for key in [NAME, ...]:`, whose names the module assigns, and
+/// `for var in ["CONSTANT", ...]:`.
+fn parse_status_vocabulary(source: &str) -> Option<StatusVocabulary> {
+    let module = Module::read(Path::new(STATUS_VOCABULARY_FILE), source).ok()?;
     let tokens = tokens(source);
     let each = |variable| between(&tokens, &format!("for {variable} in ["));
     let words = |list: &[Token<'_>]| {
@@ -205,7 +210,7 @@ fn parse_status_words(source: &str) -> Option<StatusWords> {
         };
         items.map(word).collect::<Option<_>>()
     };
-    Some(StatusWords {
+    Some(StatusVocabulary {
         keywords: words(each("key")?)?,
         constants: words(each("var")?)?,
     })
@@ -430,7 +435,7 @@ mod tests {
         let source = "GOOD = \"GOOD\"\nBAD = 'BAD'\nALWAYS = 'ALWAYS'\nKEYWORDS = {}\nfor key in [\n    GOOD, BAD,\n    \
             ALWAYS\n]:\n  KEYWORDS[key] = key\nfor var in [\"debug\", \"x64\",]:\n  V[var] = var\n\
             for var in ALL_VARIANTS:\n  V[var] = var\n";
-        let found = parse_status_words(source).unwrap();
+        let found = parse_status_vocabulary(source).unwrap();
         assert_eq!(found.keywords, ["GOOD", "BAD", "ALWAYS"]);
         assert_eq!(found.constants, ["debug", "x64"]);
     }
@@ -438,26 +443,26 @@ mod tests {
     #[test]
     fn what_cannot_be_read_whole_is_not_read() {
         assert_eq!(
-            parse_status_words("for key in [A]: pass\nfor var in ['a']: pass\n"),
+            parse_status_vocabulary("for key in [A]: pass\nfor var in ['a']: pass\n"),
             None,
             "A has no value"
         );
         assert_eq!(
-            parse_status_words("A = 'A'\nfor key in [A]: pass\n"),
+            parse_status_vocabulary("A = 'A'\nfor key in [A]: pass\n"),
             None,
             "no constants"
         );
         assert_eq!(
-            parse_status_words("A = 'A'\nfor key in [A] + x: pass\nfor var in [f()]: pass\n"),
+            parse_status_vocabulary("A = 'A'\nfor key in [A] + x: pass\nfor var in [f()]: pass\n"),
             None
         );
-        assert_eq!(parse_status_words("'"), None);
+        assert_eq!(parse_status_vocabulary("'"), None);
     }
 
     proptest! {
         #[test]
         fn any_text_has_status_words_or_none(text in "(for|key|var| |in|\\[|\\]|:|'a'|A|=|,|\\n|.)*") {
-            let _ = parse_status_words(&text);
+            let _ = parse_status_vocabulary(&text);
         }
     }
 }

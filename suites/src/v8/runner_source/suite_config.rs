@@ -10,7 +10,8 @@ use crate::syntax::python::{Module, ModuleValue};
 
 const FILE: &str = "testcfg.py";
 
-/// The data that could be read from a suite's `testcfg.py`. A field is `None` if the file does not state it as data.
+/// The data that could be read from a suite's `testcfg.py`. A field is `None` if the file does not
+/// define it as a literal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SuiteConfig {
     /// Names of files that are not tests, at any depth (`excluded_files`).
@@ -26,8 +27,8 @@ pub struct SuiteConfig {
 }
 
 impl SuiteConfig {
-    /// Reads the file of the suite in `dir`. Also returns messages about what was not understood, with places relative
-    /// to `root`.
+    /// Reads the `testcfg.py` of the suite in `dir`. Also returns messages about anything
+    /// unsupported, with paths relative to `root`.
     pub fn read(dir: &Path, root: &ReadRoot) -> (Self, Vec<String>) {
         let file = dir.join(FILE);
         let shown = file.strip_prefix(root).unwrap_or(&file);
@@ -105,14 +106,15 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
         .into_iter()
         .find(|opening| body.starts_with(&bare_tokens(opening)))?;
     let elements = between(body, opening)?;
-    // The directories that test262 leaves out of builds without internationalization are in the rules of the suite.
+    // The directories that test262 excludes in builds without internationalization are already in
+    // the suite's rules, so there is nothing to add.
     let rest = body
         .get(bare_tokens(opening).len() + elements.len() + 1..)
         .unwrap_or_default();
     if rest.starts_with(&bare_tokens("if self.test_config.noi18n else set()")) {
         return Some(Vec::new());
     }
-    // More tokens, such as another condition, would change the value.
+    // The function must end here: more tokens, such as a condition, would change the value.
     let ends = match rest.first() {
         None | Some(Token::End | Token::Op("@")) => true,
         Some(Token::Name(word)) => matches!(*word, "def" | "class"),

@@ -1,5 +1,5 @@
-//! The test cases of V8's suites: the parts of the command line in the order of the version, and
-//! the judge of the output.
+//! Builds the test cases of V8's suites: assembles the command line in the version's order, and
+//! chooses the judge.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,15 +14,17 @@ use super::prepare::V8TestData;
 use crate::expectations::Outcomes;
 use crate::files::binary::Format;
 use crate::files::walk::FileKey;
-use crate::kind::{CaseContext, OwnFlags, PreparedTest, Strictness, TestError, TestFlags, TestKey};
+use crate::kind::{
+    CaseContext, KindFlags, PreparedTest, Strictness, TestError, TestFlags, TestKey,
+};
 use crate::kit::cause::Cause;
 use crate::kit::owned;
 use crate::v8::dialect::{Dialect, FileCheckExit, Judging, Listing, Part, Predictable};
 
-/// Factor for the time limit of tests in wasm-js whose source says `timeout=long`.
-const LONG: f64 = 10.0;
+/// The timeout factor for wasm-js tests that specify `timeout=long`.
+const LONG_TIMEOUT_FACTOR: f64 = 10.0;
 
-/// A test of V8 whose source was read.
+/// A V8 test whose source has been read.
 #[derive(Debug)]
 pub struct V8Test {
     /// The suite that the test belongs to.
@@ -42,12 +44,12 @@ impl PreparedTest for V8Test {
         &self.prepared.features
     }
 
-    fn is_left_out(&self) -> bool {
-        self.prepared.left_out.is_some()
+    fn is_excluded(&self) -> bool {
+        self.prepared.excluded_feature.is_some()
     }
 
-    fn withheld(&self) -> Option<Cause> {
-        let feature = self.prepared.left_out.as_ref()?;
+    fn skip_cause(&self) -> Option<Cause> {
+        let feature = self.prepared.excluded_feature.as_ref()?;
         let cause = Cause::new(format!("its feature {feature} is in SKIPPED_FEATURES"));
         Some(cause.found_in(
             self.suite.run.root(),
@@ -57,13 +59,13 @@ impl PreparedTest for V8Test {
         ))
     }
 
-    fn own_flags(&self) -> OwnFlags {
+    fn kind_flags(&self) -> KindFlags {
         let Self {
             suite, prepared, ..
         } = self;
-        OwnFlags {
+        KindFlags {
             build: [suite.tree.mode_flags.as_slice(), &suite.tree.extra_d8_flags].concat(),
-            written: [prepared.source_flags.as_slice(), &prepared.suite_flags].concat(),
+            from_source: [prepared.source_flags.as_slice(), &prepared.suite_flags].concat(),
             suite_file: suite.config_file(),
         }
     }
@@ -81,16 +83,16 @@ impl PreparedTest for V8Test {
         let params = self.params(&flags, context.reverse);
 
         let dialect = suite.tree.dialect();
-        let mut patience = dialect
+        let mut timeout_factor = dialect
             .timeouts
-            .factor_of_words(&params, &prepared.source_flags)
+            .factor_for_args(&params, &prepared.source_flags)
             * context.slow_factor();
         if prepared.long {
-            patience *= LONG;
+            timeout_factor *= LONG_TIMEOUT_FACTOR;
         }
 
-        // A predictable build judges by allocations, whatever the suite and the status file say. A test that is left out is
-        // still listed with the expectation of its status file.
+        // A predictable build judges by allocations, regardless of the suite and the status file.
+        // A test that is only listed, not run, keeps the expectation from its status file.
         let by_allocations = suite.run.build.is_predictable && context.runs;
         let (judge, expected_file) = if by_allocations {
             (
@@ -118,13 +120,13 @@ impl PreparedTest for V8Test {
             term_grace: dialect.term_grace,
             expected_file,
             variant_flags: flags.variant,
-            ..context.into_case(program, args, patience, judge, expectation)
+            ..context.into_case(program, args, timeout_factor, judge, expectation)
         })
     }
 }
 
 impl V8Test {
-    /// Returns the command line after the shell's flags.
+    /// Returns the arguments that follow the suite's fixed `shell_flags`.
     fn params(&self, flags: &CommandFlags, reverse: bool) -> Vec<Arg> {
         let Self {
             suite, prepared, ..
@@ -157,8 +159,8 @@ impl V8Test {
         params
     }
 
-    /// Returns the environment variables that the test adds to the run's. The test's own values override the
-    /// sanitizers'.
+    /// Returns the build's environment variables, such as sanitizer options, overridden by the
+    /// test's own.
     fn environment(&self, seed: i64) -> BTreeMap<String, String> {
         let mut environment = self.suite.run.build.env.clone();
         environment.extend(self.prepared.env.clone());
@@ -170,7 +172,8 @@ impl V8Test {
         environment
     }
 
-    /// Returns the order of a command line's parts: the suite's own, or else the version's.
+    /// Returns the order of a command line's parts: the suite's if it defines one, or else the
+    /// version's.
     fn order(&self) -> &[Part] {
         let own = self.suite.rules.order;
         if own.is_empty() {
@@ -208,8 +211,9 @@ impl V8Test {
 
     /// Returns the expectation for an instance with these flags.
     pub fn expected(&self, context: &CaseContext<'_>, flags: &CommandFlags) -> Expectation {
-        // V8 checks for contradictory flags once per test, and for FAIL_PHASE_ONLY tests before variants are applied.
-        // V8 never repeats the check for what variants recompute.
+        // V8 checks for contradictory flags once per test. For FAIL_PHASE_ONLY tests that happens
+        // before variants are applied, and the check is never repeated for the outcomes that
+        // variants recompute.
         if context.outcomes.has(Outcomes::FAIL_PHASE_ONLY) && self.suite.has_frontmatter() {
             return context.expectation(None);
         }
@@ -271,7 +275,7 @@ impl V8Test {
         self.judging_by(self.suite.rules.judging, name, reverse)
     }
 
-    /// As [`Self::judging`], by other rules than those of the suite.
+    /// Like [`Self::judging`], but with `judging` instead of the suite's rules.
     pub fn judging_by(&self, judging: Judging, name: &str, reverse: bool) -> (Judge, Option<Arg>) {
         let Self {
             suite, prepared, ..
@@ -280,7 +284,8 @@ impl V8Test {
         let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
         match judging {
-            // V8's runner looks only at the exit code, and so passes tests that did not run to their end.
+            // V8's runner checks only the exit code, and so passes tests that did not run to
+            // completion. Check GoogleTest's output as well.
             Judging::ExitCode
                 if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) =>
             {
@@ -311,7 +316,8 @@ impl V8Test {
                     file_name()
                 };
                 let judge = Judge::Template {
-                    // A file called fail.js counts as well as a directory.
+                    // Any component of the name may be `fail`: a file named fail.js counts, as does
+                    // a directory.
                     fails: dialect.template_exit_code_counts
                         && name.split('/').any(|part| part == "fail"),
                     basename: file.rsplit('/').next().unwrap_or_default().into(),
@@ -323,7 +329,7 @@ impl V8Test {
             Judging::Lines { comments } => {
                 let judge = Judge::Lines {
                     comments,
-                    // webkit always checks it.
+                    // Only the webkit suite sets `comments`, and it always checks the exit code.
                     exit_code_counts: comments || dialect.lines_exit_code_counts,
                     skip_linker_warnings: dialect.skip_linker_warnings,
                     skip_hashes: dialect.lines_skip_hashes,
@@ -360,7 +366,7 @@ impl V8Test {
             Judging::Test262 => {
                 let judge = Judge::Exception {
                     expected: prepared.exception.clone(),
-                    // V8 asserts that only tests with an expected error have a reverse half.
+                    // V8 asserts that only tests with an expected error have a reverse instance.
                     negative: reverse && prepared.exception.is_some(),
                     must_complete: dialect.test262.async_must_complete && prepared.asynchronous,
                 };
@@ -382,8 +388,8 @@ fn template_rules(dialect: &Dialect) -> TemplateRules {
 }
 
 impl V8Test {
-    /// Whether a predictable build runs an instance (V8's `PredictableFilterProc`). A test that
-    /// fails on purpose prints no hash of its allocations.
+    /// Whether a predictable build runs an instance (V8's `PredictableFilterProc`). Tests that fail
+    /// on purpose are skipped, because they print no hash of their allocations.
     pub fn can_be_predictable(&self, context: &CaseContext<'_>) -> bool {
         let rules = self.suite.tree.dialect().predictable;
         if rules == Predictable::All {

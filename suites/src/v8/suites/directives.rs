@@ -1,7 +1,8 @@
-//! Directives in a test's source: comments that say how to run it.
+//! Parses the directives in a test's source: comments that specify how to run it.
 //!
-//! A directive counts anywhere, even in the middle of a line (`+// Flags: --x`), because V8 searches the whole text
-//! with regular expressions. Sources are bytes; some are not UTF-8.
+//! A directive is recognised anywhere, even in the middle of a line (`+// Flags: --x`), because V8
+//! searches the whole source with regular expressions. Sources are treated as bytes, since some are
+//! not UTF-8.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,29 +17,30 @@ use crate::v8::dialect::Directives;
 /// The directives found in a source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FoundDirectives {
-    /// Words of all `// Flags:` directives, in order. They may include bare words and a `--`.
+    /// The arguments of all `// Flags:` directives, in order. They may include non-flag arguments
+    /// and a `--`.
     pub flags: Vec<String>,
-    /// Words of all `// Files:` directives, in order.
+    /// The paths in all `// Files:` directives, in order.
     pub files: Vec<String>,
     /// Variables of the first `// Environment Variables:` directive, if there is one.
     pub env: Option<BTreeMap<String, String>>,
-    /// True if there is a `// Env: TEST_FILE_NAME`.
+    /// Whether there is a `// Env: TEST_FILE_NAME`.
     pub file_name: bool,
-    /// True if there is a `// NO HARNESS` on a line by itself.
+    /// Whether there is a `// NO HARNESS` on a line by itself.
     pub no_harness: bool,
-    /// True if there is a `// MODULE` on a line by itself.
+    /// Whether there is a `// MODULE` on a line by itself.
     pub module: bool,
 }
 
-/// True if the byte matches Python's `\s` in a bytes pattern.
+/// Returns whether the byte matches Python's `\s` in a bytes pattern.
 fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0b | 0x0c)
 }
 
-/// Reads the directives of a file as [`directives`] does, piece by piece: some tests have megabytes of code.
+/// Like [`directives`], but reads a file in chunks, because some tests contain megabytes of code.
 ///
 /// # Errors
-/// The file cannot be read; the inner error is that of [`directives`].
+/// The file cannot be read. The inner error is from [`directives`].
 pub fn directives_of_file(
     root: &ReadRoot,
     path: &Path,
@@ -57,10 +59,10 @@ pub fn directives_of_file(
 
 /// Returns an offset at which `source` can be split without changing its directives, or 0.
 fn independent_start(source: &[u8]) -> usize {
-    // The source has been read up to an arbitrary byte, so its last line may be incomplete. The cut
-    // goes before that line, which is looked at again with the next piece.
+    // The source has been read up to an arbitrary byte, so its last line may be incomplete. Cut
+    // before that line, which is scanned again with the next chunk.
     let line = memchr::memrchr(b'\n', source).map_or(0, |at| at + 1);
-    // A directive may follow its slashes after any number of line ends.
+    // Any number of newlines may separate a directive from its slashes.
     let text = source[..line]
         .iter()
         .rposition(|byte| !is_space(*byte))
@@ -68,15 +70,17 @@ fn independent_start(source: &[u8]) -> usize {
     if source[..text].ends_with(b"//") {
         return 0;
     }
-    // A long line of code may be cut too, if the rest does not then look like a line that begins with a comment.
+    // A long line of code can be cut too, provided that the remainder does not look like a line
+    // that starts with a comment.
     match memchr::memmem::find(&source[line..], b"//") {
         None if source.len() - line > 1 && !source.ends_with(b"/") => source.len() - 1,
         _ => line,
     }
 }
 
-/// Reads the directives of `source` that the suite knows (V8 9.2 `objects/testcase.py` and the suites' `testcfg.py`:
-/// `//\s+Flags:(.*)` and similar). The white space may include line ends, and `.` excludes only `\n`.
+/// Parses the directives in `source` that the suite supports (V8 9.2 `objects/testcase.py` and the
+/// suites' `testcfg.py`: `//\s+Flags:(.*)` and similar). The whitespace may include newlines, and
+/// `.` excludes only `\n`.
 ///
 /// If `quoted`, flags may be quoted as in a shell (not before V8 6).
 ///
@@ -92,28 +96,29 @@ pub fn directives(
     Ok(found)
 }
 
-/// Adds the directives of a source, or of its next piece.
+/// Adds the directives in a source, or in its next chunk.
 fn add(
     found: &mut FoundDirectives,
     source: &[u8],
     known: Directives,
     quoted: bool,
 ) -> Result<(), SourceError> {
-    // A directive takes the rest of its line, so another one of the same kind cannot begin within it.
+    // A directive extends to the end of its line, so another one of the same kind cannot start
+    // within it.
     let mut flags_end = 0;
     let mut files_end = 0;
     let mut from = 0;
     while let Some(at) = memchr::memmem::find(&source[from..], b"//").map(|offset| from + offset) {
-        // `///` contains two places where a comment can begin.
+        // `///` contains two positions where a comment can start.
         from = at + 1;
-        let blanks = source[at + 2..]
+        let spaces = source[at + 2..]
             .iter()
             .take_while(|byte| is_space(**byte))
             .count();
-        if blanks == 0 {
+        if spaces == 0 {
             continue;
         }
-        let start = at + 2 + blanks;
+        let start = at + 2 + spaces;
         let rest = &source[start..];
         match rest.first() {
             Some(b'F') if known.flags && at >= flags_end && rest.starts_with(b"Flags:") => {
@@ -169,7 +174,8 @@ fn line(rest: &[u8], skip: usize) -> &[u8] {
     &rest[..memchr::memchr(b'\n', rest).unwrap_or(rest.len())]
 }
 
-/// True if the text at `at` is a whole line. A `\r` before the `\n` counts as part of the line.
+/// Returns whether `text` occupies a whole line starting at `at`. A `\r` before the `\n` is treated
+/// as part of the line.
 fn is_line(source: &[u8], at: usize, text: &[u8]) -> bool {
     let begins = at == 0 || source[at - 1] == b'\n';
     begins
@@ -178,14 +184,14 @@ fn is_line(source: &[u8], at: usize, text: &[u8]) -> bool {
             .is_some_and(|rest| matches!(rest.first(), None | Some(b'\n')))
 }
 
-/// Decodes the text without leading and trailing white space.
+/// Decodes the bytes, trimming leading and trailing whitespace.
 fn lossy(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(text);
     text.trim_matches(|c| u8::try_from(c).is_ok_and(is_space))
         .into()
 }
 
-/// Splits the text at white space.
+/// Splits the bytes at whitespace.
 fn words(text: &[u8]) -> impl Iterator<Item = String> + '_ {
     text.split(|byte| is_space(*byte))
         .filter(|word| !word.is_empty())

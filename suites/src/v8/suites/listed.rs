@@ -1,4 +1,4 @@
-//! Suites whose tests are not simply files: templates, lists, data for fuzzers.
+//! Lists the suites whose tests are not plain files: templates, test binaries and fuzzer data.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -20,14 +20,14 @@ use crate::v8::dialect::{Listing, NamedBy, SuiteRules};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tree::PYTHON;
 
-/// A test that is not simply a file.
+/// A test that is not a plain file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedTest {
     /// Name within the suite. Several tests of a template may share one name.
     pub name: String,
-    /// Arguments in the place of files on the command line.
+    /// The arguments that take the place of files on the command line.
     pub args: Vec<Arg>,
-    /// Flags that precede the suite's own.
+    /// Flags that precede the suite's.
     pub flags: Vec<String>,
     /// Name of the shell that runs the test, if it is not the suite's.
     pub shell: Option<String>,
@@ -41,7 +41,7 @@ pub struct ListingInputs<'a> {
     pub run: &'a RunFacts,
     /// The suite's directory.
     pub dir: &'a Place,
-    /// The suite's own program.
+    /// The suite's program.
     pub program: &'a Program,
     /// The settings read from the suite's `testcfg.py`.
     pub config: &'a SuiteConfig,
@@ -81,7 +81,7 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
     }
 }
 
-/// Creates a test without flags or a shell of its own.
+/// Creates a test that uses the suite's shell and no additional flags.
 fn plain(name: impl Into<String>, args: Vec<Arg>, source: Source) -> ListedTest {
     ListedTest {
         name: name.into(),
@@ -109,7 +109,7 @@ fn binary_tests(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
         let hint = if binary.exists() {
             String::new()
         } else {
-            inputs.run.how_to_make(&binary)
+            inputs.run.build_hint(&binary)
         };
         OpenError::List {
             binary,
@@ -177,7 +177,7 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
     Ok(tests)
 }
 
-/// Returns the words of a script's `# Flags:` lines. Lines that cannot be split are skipped.
+/// Returns the arguments in a script's `# Flags:` lines. Lines that cannot be split are skipped.
 fn python_flags(text: &str) -> Vec<String> {
     let directive = |line: &str| {
         let (_, rest) = line.split_once('#')?;
@@ -190,7 +190,8 @@ fn python_flags(text: &str) -> Vec<String> {
     text.split('\n').filter_map(directive).flatten().collect()
 }
 
-/// Lists the tests of simdjs (V8 5.4 `test/simdjs/testcfg.py`). V8 has the benchmarks in directory order.
+/// Lists the tests of simdjs (V8 5.4 `test/simdjs/testcfg.py`). V8 lists the benchmarks in
+/// directory order.
 fn simdjs(root: &ReadRoot, dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
     let test = |name: String| {
         let file = format!("data/src/{name}.js");
@@ -236,7 +237,8 @@ fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
     Ok(names)
 }
 
-/// Lists the tests of preparser: V8 5.4 and, with `expectation`, V8 3.14 `test/preparser/testcfg.py`.
+/// Lists the tests of preparser: V8 5.4 and, with `expectation`, V8 3.14
+/// `test/preparser/testcfg.py`.
 fn templates(
     dir: &Place,
     throws: &'static str,
@@ -273,7 +275,7 @@ fn templates(
         let text = read_text(root, &path)?;
         let shown = path.strip_prefix(root).unwrap_or(&path);
         for test in generate(shown, &text)? {
-            // The preparser reads a single line.
+            // The preparser reads a single line, so join the source's lines.
             let line = test.source.replace('\n', " ");
             let mut args = vec![text_arg("-e"), Arg::Text(line)];
             args.extend(test.expectation.iter().flat_map(|error| throwing(error)));
@@ -288,8 +290,8 @@ fn templates(
     Ok(tests)
 }
 
-/// Reads a file with lines `NAME`, `NAME:ERROR` or `NAME:ERROR:BEGIN,END`. Maps each name to the words after it, joined
-/// with spaces as the shell gets them.
+/// Reads a file with lines `NAME`, `NAME:ERROR` or `NAME:ERROR:BEGIN,END`. Maps each name to the
+/// remaining fields, joined with spaces as the shell expects them.
 fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>, OpenError> {
     let text = match read_text(root, path) {
         Err(error) if error.source.kind() == std::io::ErrorKind::NotFound => String::new(),
@@ -324,8 +326,8 @@ fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>,
     Ok(found)
 }
 
-/// Lists every file below the directories `kinds` (V8 9.2 to 13.8 `test/fuzzer/testcfg.py`). Directories that do not
-/// exist are skipped.
+/// Lists every file below the directories `kinds` (V8 9.2 to 13.8 `test/fuzzer/testcfg.py`).
+/// Directories that do not exist are skipped.
 fn fuzzer(
     root: &ReadRoot,
     dir: &Place,

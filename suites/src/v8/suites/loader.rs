@@ -1,4 +1,4 @@
-//! Recognizes and opens V8's own suites, and selects their tests by the paths of their files.
+//! Recognises and opens V8's suites, and selects their tests by file path.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::expectations::StatusFile;
 use crate::files::read_text;
 use crate::files::select::Pattern;
 use crate::kind::{
-    Candidate, DEFAULT, Loader, Missing, Opened, Opening, RunFacts, Typed, UnknownCode,
+    Candidate, DEFAULT, Loader, Missing, OpenContext, Opened, RunFacts, TypedPath, UnknownCode,
     VariantChoice,
 };
 use crate::kit::error::OpenError;
@@ -33,10 +33,10 @@ impl V8Tree {
     }
 
     /// Returns the variant that a suite runs in even if it is not selected.
-    fn also(&self, rules: &SuiteRules, dir: &Path) -> Option<String> {
+    fn forced_variant(&self, rules: &SuiteRules, dir: &Path) -> Option<String> {
         let name = match rules.variants {
             SuiteVariants::And(name) => name,
-            SuiteVariants::Default if self.dialect().default_suites_always => {
+            SuiteVariants::Default if self.dialect().always_runs_default_only_suites => {
                 return Some(DEFAULT.into());
             }
             _ => return None,
@@ -58,7 +58,7 @@ impl Loader for Arc<V8Tree> {
         self.rules(name).is_some()
     }
 
-    fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern> {
+    fn pattern(&self, dir: &Path, name: &str, typed: TypedPath<'_>) -> Option<Pattern> {
         pattern_for(self.rules(name)?, dir, typed)
     }
 
@@ -72,9 +72,9 @@ impl Loader for Arc<V8Tree> {
         Ok(Candidate {
             name: name.to_owned(),
             needs_build: rules.shell != D8,
-            also: self.also(rules, &dir),
+            forced_variant: self.forced_variant(rules, &dir),
             dir,
-            open: Box::new(|opening: &Opening<'_>| {
+            open: Box::new(|opening: &OpenContext<'_>| {
                 SuiteOpener {
                     run: &self.run,
                     tree: self,
@@ -92,7 +92,7 @@ struct SuiteOpener<'a> {
     run: &'a Arc<RunFacts>,
     tree: &'a Arc<V8Tree>,
     rules: &'static SuiteRules,
-    opening: &'a Opening<'a>,
+    opening: &'a OpenContext<'a>,
 }
 
 impl SuiteOpener<'_> {
@@ -102,7 +102,7 @@ impl SuiteOpener<'_> {
             tree,
             rules,
             opening:
-                Opening {
+                OpenContext {
                     name,
                     dir,
                     reading,
@@ -141,7 +141,7 @@ impl SuiteOpener<'_> {
             },
         )?;
         let missing = if *by_group {
-            self.leave_out_not_built(&mut listed)
+            self.remove_unbuilt(&mut listed)
         } else {
             Vec::new()
         };
@@ -158,7 +158,8 @@ impl SuiteOpener<'_> {
             missing,
             unknown: path.map(|path| UnknownCode { path, unreadable }),
             unknown_judging,
-            // In known versions, the built-in tables cover whatever could not be read.
+            // In known versions, the built-in tables cover whatever could not be read, so problems
+            // are reported only for newer trees.
             not_understood: if reading.variables.allows_unknown() {
                 problems
             } else {
@@ -173,7 +174,12 @@ impl SuiteOpener<'_> {
             run,
             tree,
             rules,
-            opening: Opening { dir, also, .. },
+            opening:
+                OpenContext {
+                    dir,
+                    forced_variant,
+                    ..
+                },
         } = self;
         let root = run.root();
         let mut shells: Vec<&String> = listed
@@ -208,7 +214,11 @@ impl SuiteOpener<'_> {
                 .map(|shell| (shell.clone(), tree.program(shell)))
                 .collect(),
             listed,
-            variants: variants(rules, config.additional_variants.unwrap_or_default(), *also),
+            variants: variants(
+                rules,
+                config.additional_variants.unwrap_or_default(),
+                *forced_variant,
+            ),
             before: args(rules.before),
             number_fuzzer_file: match run.options.v8.framework {
                 Framework::NumFuzzer => rules
@@ -229,9 +239,11 @@ impl SuiteOpener<'_> {
         }
     }
 
-    /// Returns the suite's program if the suite needs it and the build lacks it. Without a build, returns `None`.
+    /// Returns the suite's program if the suite needs it and the build lacks it. Without a build,
+    /// returns `None`.
     fn missing_program(&self) -> Option<Missing> {
-        // A shell that the user named is no part of the build: if it is missing, that is an error.
+        // A shell specified by the user is not part of the build, so it is an error if that shell
+        // is missing.
         let is_named = self.rules.shell == D8 && matches!(self.run.options.shell, Shell::Path(_));
         let needs_one = self.run.build.dir.is_some()
             && !is_named
@@ -246,8 +258,8 @@ impl SuiteOpener<'_> {
         self.tree.missing(self.opening.name, self.rules.shell)
     }
 
-    /// Removes the tests whose own programs the build lacks, and returns these programs.
-    fn leave_out_not_built(&self, listed: &mut Vec<ListedTest>) -> Vec<Missing> {
+    /// Removes the tests whose programs have not been built, and returns those programs.
+    fn remove_unbuilt(&self, listed: &mut Vec<ListedTest>) -> Vec<Missing> {
         if self.run.build.dir.is_none() || self.run.options.lists {
             return Vec::new();
         }
@@ -268,7 +280,7 @@ impl SuiteOpener<'_> {
     }
 }
 
-/// Gives a suite the tables of flags and features that its `testcfg.py` has.
+/// Loads the tables of flags and features from a suite's `testcfg.py`.
 fn read_tables(suite: &mut V8Suite) -> Result<(), OpenError> {
     let dir = suite.run.root().at(suite.dir.path());
     if suite.rules.proposals {
@@ -281,8 +293,13 @@ fn read_tables(suite: &mut V8Suite) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Returns the variants that a suite's tests run in. `additional` is the list of variants in the suite's `testcfg.py`.
-fn variants(rules: &SuiteRules, additional: Vec<String>, also: Option<usize>) -> VariantChoice {
+/// Returns the variants that a suite's tests run in. `additional` is the list of variants in the
+/// suite's `testcfg.py`.
+fn variants(
+    rules: &SuiteRules,
+    additional: Vec<String>,
+    forced_variant: Option<usize>,
+) -> VariantChoice {
     let default = || vec![DEFAULT.to_owned()];
     VariantChoice {
         only: match rules.variants {
@@ -291,13 +308,14 @@ fn variants(rules: &SuiteRules, additional: Vec<String>, also: Option<usize>) ->
             SuiteVariants::All | SuiteVariants::And(_) | SuiteVariants::Fast => Vec::new(),
         },
         fast: rules.variants == SuiteVariants::Fast,
-        also,
+        forced_variant,
     }
 }
 
-/// Returns the tests of one of V8's suites that a path in the suite's directory selects, or `None` if it selects none.
-pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option<Pattern> {
-    let Typed {
+/// Returns the tests of one of V8's suites that a path in the suite's directory selects, or `None`
+/// if it selects none.
+pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: TypedPath<'_>) -> Option<Pattern> {
+    let TypedPath {
         inside: rest,
         is_name,
         ..
@@ -327,7 +345,8 @@ pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option
     }
     let is_file_of_test =
         rules.extensions.iter().any(|end| name.ends_with(end)) && suite.join(rest).is_file();
-    // A test's name may be the path of a directory, or of another test.
+    // A test's name may also be the path of a directory or of another test's file. In that case,
+    // the test is selected only if the argument was given as a name.
     let is_test = |name: &str| {
         dirs.iter()
             .any(|dir| has_extension(&suite.join(dir).join(name), rules))
@@ -348,7 +367,7 @@ pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: Typed<'_>) -> Option
         .then(|| Pattern::Exact(stem.to_owned()))
 }
 
-/// True if `file` with one of the suite's extensions appended is an existing file.
+/// Returns whether `file` with one of the suite's extensions appended is an existing file.
 fn has_extension(file: &Path, rules: &SuiteRules) -> bool {
     let with = |extension: &&str| {
         let mut file = file.as_os_str().to_owned();

@@ -1,9 +1,9 @@
-//! V8's own suites. A version's rules fully describe each suite, by its name.
+//! V8's suites. Each is fully described by the version's rules for its name.
 //!
-//! The [`loader`] opens a [`V8Suite`], whose tests are files or are [`listed`] in some other way. A
-//! test's source is read once for all of its instances ([`prepare`](mod@prepare)), and each
-//! [`case`] then puts the parts of its command line into the version's order. If V8's own
-//! runner was asked, the cases [`follow`] its answer instead.
+//! The [`loader`] opens a [`V8Suite`], whose tests are either files or [`listed`] in some other
+//! way. A test's source is read once for all of its instances ([`prepare`](mod@prepare)), and each
+//! [`case`] then assembles its command line in the version's order. If the upstream runner was
+//! queried, the cases are built from its listing instead ([`from_upstream`]).
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -22,8 +22,8 @@ use super::tree::PYTHON;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, CaseContext, EMPTY, Engine, Needs, OwnTest, PreparedTest, RunFacts, Source, SuiteInfo,
-    SuiteKind, TestError, TestKey, TestRef, VariantChoice,
+    CaseContext, EMPTY_SCRIPT, Engine, LocalOnly, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
+    SuiteKind, TestError, TestKey, TestRef, UpstreamTest, VariantChoice,
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
@@ -33,14 +33,14 @@ use crate::kit::place::Place;
 
 mod case;
 mod directives;
-mod follow;
+mod from_upstream;
 mod listed;
 mod loader;
 mod prepare;
 mod test262;
 mod wasm;
 
-/// One of V8's own suites, with the data that its tests share.
+/// One of V8's suites, with the data that its tests share.
 #[derive(Debug)]
 pub struct V8Suite {
     /// The facts that all tests of the run share.
@@ -55,11 +55,11 @@ pub struct V8Suite {
     pub test_dirs: Vec<Place>,
     /// Rules that decide which files in [`Self::test_dirs`] are tests.
     pub walk: WalkRules,
-    /// The tests that are not simply files; empty if each file is a test.
+    /// The tests that are not plain files; empty if each file is a test.
     pub listed: Vec<ListedTest>,
-    /// The suite's program: runs every test that does not name a shell of its own.
+    /// The suite's program, which runs every test that does not specify a different shell.
     pub program: Program,
-    /// The programs of tests that name a shell of their own, keyed by the shell's name.
+    /// The programs for tests that specify a different shell, keyed by the shell's name.
     pub programs: Vec<(String, Program)>,
     /// The variants that the tests run in.
     pub variants: VariantChoice,
@@ -75,7 +75,7 @@ pub struct V8Suite {
     pub source_flags: Vec<String>,
     /// test262: pairs of a feature and the flags that enable it.
     pub feature_flags: Vec<(String, String)>,
-    /// test262: features whose tests are left out.
+    /// test262: features whose tests are excluded.
     pub skipped_features: Vec<String>,
 }
 
@@ -85,12 +85,12 @@ impl V8Suite {
         self.dir.join("testcfg.py")
     }
 
-    /// True if d8 runs the suite's tests.
+    /// Returns whether d8 runs the suite's tests.
     pub fn is_on_d8(&self) -> bool {
         self.rules.shell_flags.contains(&"--test")
     }
 
-    /// True if a test's frontmatter decides which instances it has.
+    /// Returns whether a test's frontmatter decides which instances it has.
     pub fn has_frontmatter(&self) -> bool {
         self.rules.judging == Judging::Test262
     }
@@ -135,15 +135,16 @@ impl V8Suite {
         self.dir_of(key).join(self.file_name(name, key))
     }
 
-    /// True if any test is run by the suite's own program.
-    pub fn needs_its_program(&self) -> bool {
-        // The suite's program is not needed if every test has a shell of its own.
+    /// Returns whether any test is run by the suite's program.
+    pub fn needs_suite_program(&self) -> bool {
+        // The suite's program is not needed if every test specifies a different shell.
         let nameless = self.rules.shell.is_empty();
         !nameless && (self.listed.is_empty() || self.listed.iter().any(|test| test.shell.is_none()))
     }
 }
 
-/// A shell that runs until a script ends it. It would wait forever on an empty script, so it is probed with `--help`.
+/// A shell that runs until a script quits it. It would wait forever on an empty script, so it is
+/// probed with `--help`.
 const WAITING_SHELL: &str = "inspector-test";
 
 impl V8Suite {
@@ -184,21 +185,21 @@ impl V8Suite {
         Ok(())
     }
 
-    /// Returns the argument with which a program is probed: a program that accepts it can run.
+    /// Returns the argument with which to probe whether a program can run.
     fn probe(&self) -> &'static str {
         match self.rules.listing {
-            // Given a file, these would run all of their tests.
+            // Given a file, test binaries would run all of their tests, so only list them.
             Listing::Binary(format) => format.option(),
             _ if self.rules.shell == WAITING_SHELL => "--help",
-            // d8, and any engine that stands in for it, runs files.
-            _ => EMPTY,
+            // d8, and any engine that stands in for it, can run an empty script.
+            _ => EMPTY_SCRIPT,
         }
     }
 }
 
-/// Points tests that exist in several directories at the last directory. V8 lists such a test once per directory, but
-/// runs the last one's file each time (V8 9.2 test262: local-tests go before data). With `staging_once`, tests in
-/// `staging` are listed only once.
+/// Points tests that exist in several directories at the last directory. V8 lists such a test once
+/// per directory, but runs the last one's file each time (V8 9.2 test262: local-tests override
+/// data). With `staging_once`, tests in `staging` are listed only once.
 fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(String, FileKey)> {
     let Some(last_dir) = found.last().map(|(_, key)| key.dir).filter(|dir| *dir > 0) else {
         return found;
@@ -228,7 +229,7 @@ fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(S
 
 impl SuiteKind for Arc<V8Suite> {
     fn info(&self) -> SuiteInfo {
-        let common = self.needs_its_program().then_some(&self.program);
+        let common = self.needs_suite_program().then_some(&self.program);
         let others = self.programs.iter().map(|(_, program)| program);
         let places = self.test_dirs.iter().chain([&self.dir]);
         let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
@@ -242,8 +243,8 @@ impl SuiteKind for Arc<V8Suite> {
             programs: common.into_iter().chain(others).cloned().collect(),
             directories: places.map(|place| place.path().to_owned()).collect(),
             is_unpredictable: checks_only_d8 && !self.is_on_d8(),
-            sources_choose: self.has_frontmatter(),
-            // test262 has two phases and two directories.
+            instances_depend_on_source: self.has_frontmatter(),
+            // A test262 test can be listed twice: for its two phases, or in its two directories.
             is_listed_twice: self.has_frontmatter(),
             may_lack_data: true,
             ..SuiteInfo::default()
@@ -312,17 +313,21 @@ impl SuiteKind for Arc<V8Suite> {
         }))
     }
 
-    fn can_follow(&self, own: &OwnTest) -> bool {
-        follow::judging(self, own).is_some()
+    fn supports_upstream(&self, own: &UpstreamTest) -> bool {
+        from_upstream::judging(self, own).is_some()
     }
 
-    fn follow(&self, own: &OwnTest, context: CaseContext<'_>) -> Result<TestCase, TestError> {
-        follow::case(self, own, context)
+    fn case_from_upstream(
+        &self,
+        own: &UpstreamTest,
+        context: CaseContext<'_>,
+    ) -> Result<TestCase, TestError> {
+        from_upstream::case(self, own, context)
     }
 
-    /// Returns the suite's directories and the files that it puts before and after each test. `mjsunit` is always
-    /// included, because other suites load its helpers by path.
-    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {
+    /// Returns the suite's directories and the files that it puts before and after each test.
+    /// `mjsunit` is always included, because other suites load its helpers by path.
+    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, LocalOnly> {
         let dir = self.run.input_path(self.dir.path(), suite)?;
         let mut paths = vec![dir.with_file_name("mjsunit"), dir];
         for place in &self.test_dirs {
@@ -337,9 +342,9 @@ impl SuiteKind for Arc<V8Suite> {
                     _ => None,
                 }),
         );
-        // Scripts of an interpreter run the suite's program.
+        // Python test scripts spawn the suite's program, so it is needed for them too.
         let interpreted = self.programs.iter().any(|(name, _)| name == PYTHON);
-        let common = (self.needs_its_program() || interpreted).then_some(&self.program);
+        let common = (self.needs_suite_program() || interpreted).then_some(&self.program);
         let others = self
             .programs
             .iter()
@@ -355,13 +360,13 @@ impl SuiteKind for Arc<V8Suite> {
             paths,
             engines,
             native: false,
-            rest: true,
+            may_read_whole_tree: true,
         })
     }
 }
 
-/// Returns the rules of a suite, for a build with or without internationalization. Values from the suite's `testcfg.py`
-/// take precedence over the version's.
+/// Returns the rules for finding a suite's test files, for a build with or without
+/// internationalization. Values from the suite's `testcfg.py` take precedence over the version's.
 pub fn walk_rules(rules: &SuiteRules, config: &SuiteConfig, without_i18n: bool) -> WalkRules {
     let mut excluded_dirs = config
         .excluded_dirs

@@ -58,7 +58,8 @@ fn listed_test(suite: &V8Suite, test: &ListedTest) -> V8TestData {
     }
 }
 
-/// Prepares a test of any suite except test262. `source` matters only to suites with `META` lines or of promises.
+/// Prepares a test of any suite except test262. `source` is needed only for suites with `META`
+/// lines and for promises-aplus.
 fn plain(
     suite: &V8Suite,
     name: &str,
@@ -69,16 +70,15 @@ fn plain(
     let rules = suite.rules;
     let run = &suite.run;
     let test = suite.file(name, key);
-    // The order of the files is the order in which d8 loads them: the harness and the files that
-    // the source names (which of the two comes first depends on the suite and the version), scripts
-    // of META lines and of the directories above the test, the test, and the files that finish the
-    // harness.
+    // The files are listed in the order in which d8 loads them: the harness and the source's `//
+    // Files:` (in an order that depends on the suite and the version), scripts from META lines and
+    // from the directories above the test, the test, and the files that finish the harness.
     let mut named = Vec::new();
     if found.file_name {
         named.push(text_arg("-e"));
         named.push(embedded(&test));
     }
-    // These paths are relative to the parent of the directory of suites.
+    // These paths are relative to the parent of the directory that contains the suites.
     let extra = found
         .files
         .iter()
@@ -109,7 +109,7 @@ fn plain(
             .iter()
             .map(|script| tests.arg_normalized(run.root(), script)),
     );
-    if let Some(script) = rules.script_of_dirs {
+    if let Some(script) = rules.per_directory_script {
         let directories = name
             .match_indices('/')
             .map(|(at, _)| format!("{}{script}", &name[..=at]));
@@ -144,7 +144,8 @@ fn plain(
     })
 }
 
-/// Returns a path relative to the directory two levels above the suite's. Absolute paths stay as they are.
+/// Returns a path relative to the directory two levels above the suite's. Absolute paths stay as
+/// they are.
 fn above(file: &str) -> String {
     if Path::new(file).is_absolute() {
         file.into()
@@ -170,10 +171,10 @@ fn embedded(test: &Arg) -> Arg {
 /// The data that the instances of one test share.
 #[derive(Debug, Default)]
 pub struct V8TestData {
-    /// Files and other arguments in the place of files on the command line.
+    /// The files, and other arguments that take their place on the command line.
     pub files: Vec<Arg>,
-    /// test262, FAIL_PHASE_ONLY: an extra file for all instances except the reverse half, with its index in
-    /// [`Self::files`].
+    /// test262, FAIL_PHASE_ONLY: an extra file for all instances except the reverse one (whose
+    /// outcome is inverted), with its index in [`Self::files`].
     pub phase_file: Option<(usize, Arg)>,
     /// Flags from the test's source.
     pub source_flags: Vec<String>,
@@ -181,7 +182,7 @@ pub struct V8TestData {
     pub suite_flags: Vec<String>,
     /// wasm-js: whether the test may take ten times as long.
     pub long: bool,
-    /// promises-aplus: whether the source says that the test must fail.
+    /// promises-aplus: whether the source marks the test as negative.
     pub negative: bool,
     /// Environment variables for the test.
     pub env: BTreeMap<String, String>,
@@ -191,13 +192,13 @@ pub struct V8TestData {
     pub exception: Option<String>,
     /// test262: whether the test ends only when it reports completion.
     pub asynchronous: bool,
-    /// test262: a feature that the test needs and the suite leaves out.
-    pub left_out: Option<String>,
+    /// test262: a feature that the test needs and the suite excludes.
+    pub excluded_feature: Option<String>,
     /// test262: the features that the test needs.
     pub features: Vec<String>,
 }
 
-/// A mistake in the source of a test.
+/// An error in a test's source.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     #[error("cannot split its flags '{0}': {1}")]

@@ -1,5 +1,5 @@
-//! V8's own suite test262 (`test/test262/testcfg.py`), and the frontmatter as V8 reads it. The flag
-//! `generated` has no effect in it, nor have the flags `CanBlock*` up to V8 13.8.
+//! V8's test262 suite (`test/test262/testcfg.py`), and the frontmatter as V8 parses it. This suite
+//! ignores the flag `generated`, and up to V8 13.8 also the flags `CanBlock*`.
 
 use flotilla_messages::Arg;
 
@@ -92,7 +92,7 @@ pub fn test262(
         phase_file,
         suite_flags: flags,
         strictness,
-        left_out: suite
+        excluded_feature: suite
             .skipped_features
             .iter()
             .find(|feature| matter.has_feature(feature))
@@ -139,12 +139,12 @@ pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result<V8TestData, 
     })
 }
 
-/// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields. Classic trees need
-/// [`Quirks::V8_CLASSIC`], because until late 2016 `negative` was just the type of the error.
+/// Parses the frontmatter in a test's source. Returns empty fields if there is none. Classic trees
+/// need [`Quirks::V8_CLASSIC`], because until late 2016 `negative` was just the type of the error.
 ///
 /// # Errors
-/// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or an include
-/// outside the harness.
+/// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or
+/// an include outside the harness.
 fn frontmatter(source: &[u8], quirks: Quirks) -> Result<Fields, SourceError> {
     let fields = read(source, quirks)?;
     fields.check_includes()?;

@@ -1,5 +1,5 @@
-//! Extra configuration of wasm-js and wasm-spec-tests: flags chosen by a test's name, and META directives (V8 9.2 to
-//! 13.8 `testcfg.py` of both suites).
+//! Extra configuration of wasm-js and wasm-spec-tests: flags chosen by a test's name, and META
+//! directives (V8 9.2 to 13.8 `testcfg.py` of both suites).
 
 use flotilla_os::ReadRoot;
 
@@ -8,7 +8,7 @@ use crate::kit::error::OpenError;
 use crate::syntax::python::ModuleValue;
 use crate::v8::table_file::{Shape, TableFile};
 
-/// The prefix of script paths that refer to the suite's own copies.
+/// The prefix of script paths that refer to the suite's local copies.
 pub const WPT_ROOT: &str = "/wasm/jsapi/";
 
 /// Pairs of a name and the flags that its tests need.
@@ -19,7 +19,7 @@ type FlagTable = Vec<(String, Vec<String>)>;
 pub struct FlagTables {
     /// Flags by the proposal whose directory contains the test.
     proposals: FlagTable,
-    /// Flags by the start of the test's name, in the directory of web platform tests (V8 13.6).
+    /// Flags by test name prefix, within the directory of web platform tests (V8 13.6).
     wpt: FlagTable,
 }
 
@@ -36,7 +36,8 @@ impl FlagTables {
         })
     }
 
-    /// Returns the flags for the test called `name`, or `None` if no table matches it. The first matching entry wins.
+    /// Returns the flags for the test called `name`, or `None` if no table matches it. The first
+    /// matching entry wins.
     pub fn flags(&self, name: &str) -> Option<&[String]> {
         for (dir, table) in [("proposals", &self.proposals), ("wpt", &self.wpt)] {
             for (entry, flags) in table {
@@ -48,8 +49,9 @@ impl FlagTables {
         None
     }
 
-    /// Returns the directory, with a trailing slash, that replaces `/wasm/jsapi/` for tests in `directory`. If several
-    /// proposals match, the last one wins: in V8, each replaces the one before.
+    /// Returns the directory, with a trailing slash, that replaces `/wasm/jsapi/` for tests in
+    /// `directory`. If several proposals match, the last one wins: in V8, each replaces the one
+    /// before.
     fn scripts(&self, directory: &str) -> String {
         if directory.contains("wpt") {
             return "wpt/".into();
@@ -65,7 +67,7 @@ impl FlagTables {
 }
 
 const SHAPE: Shape<FlagTable> = Shape {
-    words: "a list of dictionaries with 'name' and 'flags'",
+    description: "a list of dictionaries with 'name' and 'flags'",
     convert: |value| value.items()?.iter().map(table_entry).collect(),
 };
 
@@ -88,7 +90,7 @@ fn table_entry(item: &ModuleValue) -> Option<(String, Vec<String>)> {
 pub struct Meta {
     /// Scripts to load before the test, relative to the directory of tests.
     pub scripts: Vec<String>,
-    /// True if the test says `timeout=long`.
+    /// Whether the test specifies `timeout=long`.
     pub long: bool,
 }
 

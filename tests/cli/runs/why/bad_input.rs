@@ -1,4 +1,4 @@
-//! Wrong names, and records that are unfinished, damaged or hostile.
+//! `runner why` with invalid names, and with incomplete, corrupt or hostile records.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ fn a_wrong_name_gets_a_near_one() {
     says(
         &tree,
         &["mjsunit/removed"],
-        &["The current tree does not have this test", "PASS"],
+        &["The current checkout does not have this test", "PASS"],
     );
     for (args, error) in [
         (
@@ -24,7 +24,7 @@ fn a_wrong_name_gets_a_near_one() {
         (&["mjsunit/other (stres)"], "has no such variant"),
         (
             &["mjsunit"],
-            "matches 2 tests; name one: mjsunit/array-sort, mjsunit/other",
+            "matches 2 tests\nhelp: specify one: mjsunit/array-sort, mjsunit/other",
         ),
         (&["mjsunit/other", "9"], "there is no run 9"),
         (&["mjsunit/other", "latest"], "a run is a number from"),
@@ -86,7 +86,7 @@ fn a_run_that_goes_on_or_was_killed_and_a_damaged_record_are_said_to_be() {
     until("the test is placed", || {
         says(&tree, &["mjsunit/a"], &[]).contains("where this machine")
     });
-    says(&tree, &["mjsunit/a"], &["(still running)", "NO VERDICT"]);
+    says(&tree, &["mjsunit/a"], &["(still running)", "NO RESULT"]);
     running.kill().unwrap();
     running.wait().unwrap();
     until("nothing is left", || tree.processes().is_empty());
@@ -95,10 +95,10 @@ fn a_run_that_goes_on_or_was_killed_and_a_damaged_record_are_said_to_be() {
         &tree,
         &["mjsunit/a"],
         &[
-            "Left out: cannot read",
+            "Ignored: cannot read",
             "Run 1 ",
             "its record is truncated",
-            "NO VERDICT",
+            "NO RESULT",
         ],
     );
     assert_eq!(tree.subcommand(&["why", "mjsunit/a", "2"]).code(), Some(2));

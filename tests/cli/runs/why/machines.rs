@@ -1,4 +1,4 @@
-//! Why did it run there, and why was that peer not used? With real daemons.
+//! `runner why` explains where a test ran and why a peer was not used. Uses real daemons.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -11,7 +11,8 @@ use support::{Fixture, until};
 
 use super::{json, says, seconds};
 
-/// A test that keeps a job slot until the tree has a file `go`. On a peer, where `FIXTURE` is not set, it never ends.
+/// A test that keeps a job slot until the tree has a file `go`. On a peer, where `FIXTURE` is not
+/// set, it never ends.
 const HELD: &str = "until [ -e \"$FIXTURE/go\" ]; do sleep 0.05; done";
 
 /// A machine that runs tests, and a running peer; they trust each other.
@@ -85,7 +86,8 @@ fn until_said(tree: &Fixture, question: &str, part: &str) {
 #[test]
 fn ran_here_though_peers_were_there() {
     let pair = Pair::new(&["--set", "work.jobs=8"]);
-    // This machine gets all tests, and is held until the peer has taken over the last one and failed it.
+    // This machine gets all tests, and is held until the peer has taken over the last one and
+    // failed it.
     let tree = Fixture::with(&[
         ("a", HELD),
         ("b", HELD),
@@ -200,7 +202,7 @@ fn not_used_because_the_run_was_too_short() {
     let pair = Pair::new(&[]);
     let tree = Fixture::with(&[("a", "")]);
     end(&tree, pair.start(&tree, &["--network-min-seconds=600"]), 0);
-    pair.was_not_used(&tree, "the run was too short: peers are asked after 600 s");
+    pair.was_not_used(&tree, "the run was too short: peers are used after 600 s");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `runner why`: the questions of users, each after real runs.
+//! Tests of `runner why`. Each asks a typical user's question after real runs.
 
 mod bad_input;
 #[cfg(target_os = "linux")]

@@ -1,4 +1,5 @@
-//! Why was it skipped, what is expected, where do its flags come from?
+//! `runner why` explains why a test was skipped, what is expected of it, and where its flags come
+//! from.
 
 use support::{BUILD_CONFIG, Fixture, test262};
 
@@ -17,7 +18,11 @@ fn skipped_by_a_rule() {
     says(
         &tree,
         &["test/mjsunit/a.js"],
-        &["No recorded runs", "mjsunit/a in the current tree", today],
+        &[
+            "No recorded runs",
+            "mjsunit/a in the current checkout",
+            today,
+        ],
     );
     run(&tree, &[], 0);
     // The rule is gone since.
@@ -25,7 +30,7 @@ fn skipped_by_a_rule() {
     let then = "mjsunit/a: SKIPPED\n reason rule 'a*' (ALWAYS), test/mjsunit/mjsunit.status:3; --run-skipped";
     let text = says(&tree, &["mjsunit/a"], &[then]);
     assert!(
-        text.split_once("the current tree")
+        text.split_once("the current checkout")
             .unwrap()
             .1
             .contains("expects PASS"),
@@ -85,7 +90,7 @@ fn skipped_because_the_build_has_no_i18n() {
     says(
         &tree,
         &["test262/intl402/x"],
-        &["left out the suite excludes intl402, because the build has no i18n"],
+        &["excluded the suite excludes intl402, because the build has no i18n"],
     );
     tree.file(
         "test/test262/testcfg.py",
@@ -116,7 +121,7 @@ fn left_out_by_a_line_of_the_users_host() {
     let tree = test262::checkout();
     tree.file(
         "own.toml",
-        "extends = 'builtin'\n\n[[left-out]]\nflags = ['async']\nreason = 'it has no jobs'\n",
+        "extends = 'builtin'\n\n[[skip]]\nflags = ['async']\nreason = 'it has no jobs'\n",
     );
     let tests = ["built-ins/Array/async", "built-ins/Array/raw"];
     run(&tree, &[&["--host=own.toml"], &tests[..]].concat(), 0);
@@ -143,7 +148,7 @@ fn expected_to_fail() {
         &["mjsunit/a"],
         &[
             "XFAIL on this machine",
-            "exit code 1",
+            "exited with code 1",
             then,
             "expects FAIL",
             today,
@@ -202,6 +207,6 @@ fn a_run_without_the_test_says_why() {
     says(
         &tree,
         &["mjsunit/a"],
-        &["reason it was left out by --exclude mjsunit/a"],
+        &["reason it was excluded by --exclude mjsunit/a"],
     );
 }

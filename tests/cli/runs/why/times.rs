@@ -1,4 +1,4 @@
-//! Since when does it fail, and what did it wait for?
+//! `runner why` explains when a test started failing and what it waited for.
 
 use super::{run, says, seconds};
 use support::Fixture;
@@ -72,7 +72,7 @@ fn commits_are_not_blamed_for_what_has_another_explanation() {
             "exit 1",
             &["-t", "99"][..],
             1,
-            "PASS in run 1; only run 2 had --timeout 99\n",
+            "PASS in run 1; only run 2 used --timeout 99\n",
         ),
         (
             "[[ALWAYS, {'a': [PASS, FAIL]}]]",

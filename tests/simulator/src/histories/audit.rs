@@ -1,4 +1,5 @@
-//! The invariants of a run. The audit keeps books of its own, from what goes into the scheduler and what comes out.
+//! Checks the invariants of a run, using state tracked independently from the scheduler's inputs
+//! and outputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

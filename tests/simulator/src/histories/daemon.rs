@@ -10,13 +10,13 @@ use flotilla_messages::port::local::PeerView;
 use flotilla_messages::port::status::{STATUS_PORT, StatusMessage};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::statement::SignedStatement;
-use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_messages::{Datagram, DatagramKind, Presence};
 use flotilla_net::discovery::OwnState;
 use flotilla_net::link::{Admission, LinkId};
-use flotilla_net::membership::{self, Destination, Way};
+use flotilla_net::membership::{self, DeliveryMode, Destination};
 use flotilla_net::trust::{
-    self, Decision, Standing, TrustInput, TrustOrder, TrustRecord, TrustedKeys,
+    self, Decision, TrustInput, TrustOrder, TrustRecord, TrustStatus, TrustedKeys,
 };
 
 use super::network::Listener;
@@ -142,15 +142,19 @@ impl Daemon {
             own: key(room.here),
             others: None,
         };
-        let of = |standing: &Standing| {
+        let of = |trust_status: &TrustStatus| {
             view(
-                standing.key,
-                self.registry.table().get(&standing.key),
-                Some(standing),
+                trust_status.key,
+                self.registry.table().get(&trust_status.key),
+                Some(trust_status),
                 from,
             )
         };
-        self.trust.standings(room.date()).iter().map(of).collect()
+        self.trust
+            .trust_statuses(room.date())
+            .iter()
+            .map(of)
+            .collect()
     }
 
     /// Sends all peers each statement that was ever signed, and one that was not.
@@ -201,11 +205,11 @@ impl Daemon {
             }
             Step::Shutdown => {
                 room.machine().listener = None;
-                room.post(Step::Queue(queue::Input::Stop(Farewell::ShuttingDown)));
+                room.post(Step::Queue(queue::Input::Stop(CloseReason::ShuttingDown)));
                 self.membership(room, membership::Input::Stop);
                 self.links
                     .values()
-                    .for_each(|&socket| room.close(socket, Farewell::ShuttingDown));
+                    .for_each(|&socket| room.close(socket, CloseReason::ShuttingDown));
                 room.after(100 * MILLI, Step::Exit);
             }
             other => self.work.step(room, other),
@@ -270,10 +274,12 @@ impl Daemon {
             presence,
         };
         match to {
-            Destination::One(to) => room.send_datagram(machine_at(to), Way::Direct, datagram),
+            Destination::One(to) => {
+                room.send_datagram(machine_at(to), DeliveryMode::Direct, datagram);
+            }
             Destination::Everyone { .. } => {
                 (0..room.machines.len())
-                    .for_each(|to| room.send_datagram(to, Way::Group, datagram));
+                    .for_each(|to| room.send_datagram(to, DeliveryMode::Group, datagram));
             }
         }
     }
@@ -298,7 +304,7 @@ impl Daemon {
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
                 Tell(key, message) => room.post(Step::Status(status::Input::Tell(key, message))),
                 LookUp(_) => {}
-                Bound(_) | Confirm(_) => unreachable!("no room is large"),
+                LimitLinks(_) | Confirm(_) => unreachable!("no room is large"),
                 Check { key, address } => {
                     let to = machine_at(address);
                     let limit = room.time + 5 * SECOND;

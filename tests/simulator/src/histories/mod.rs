@@ -1,8 +1,10 @@
-//! Runs all pure cores together in simulated rooms with faults, and checks invariants: see `docs/design/fault-testing.md`.
+//! Runs all pure cores together in simulated rooms with faults, and checks invariants: see
+//! `docs/design/fault-testing.md`.
 //!
-//! A seed stands for a [`plan`]: machines, runs, tests and faults. A [`world`] plays it step by step in a [`room`] with
-//! simulated time, where daemons and runners are the real cores, wired as their actors wire them. The [`audit`] checks
-//! the invariants of runs, and the [`ledger`] those of trust.
+//! A seed generates a [`plan`]: machines, runs, tests and faults. A [`world`] plays it step by step
+//! in a [`room`] with simulated time, where daemons and runners are the real cores, wired as their
+//! actors wire them. The [`audit`] checks the invariants of runs, and the [`ledger`] those of
+//! trust.
 
 #![expect(
     clippy::expect_used,

@@ -1,4 +1,5 @@
-//! Connections between the cores of links. As with TCP, frames keep their order, and a lost packet is a delay.
+//! Connections between the cores of links. As with TCP, frames keep their order, and a lost packet
+//! is a delay.
 
 use std::net::SocketAddr;
 use std::sync::LazyLock;
@@ -6,11 +7,11 @@ use std::sync::LazyLock;
 use flotilla_daemon::Settings;
 use flotilla_messages::Datagram;
 use flotilla_messages::port::work::WORK_PORT;
-use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::wire::{CloseReason, Hello};
 use flotilla_net::link::{
     Admission, Allowance, Effect, End, Input, LinkCore, LinkId, Timing, TlsFailure,
 };
-use flotilla_net::membership::{self, Way};
+use flotilla_net::membership::{self, DeliveryMode};
 use flotilla_net::trust::TrustedKeys;
 
 use super::plan::{MILLI, Micros, SECOND, Site, address, key, machine_at, one_in};
@@ -89,7 +90,7 @@ impl Room {
         time
     }
 
-    pub fn send_datagram(&mut self, to: usize, way: Way, datagram: Datagram) {
+    pub fn send_datagram(&mut self, to: usize, mode: DeliveryMode, datagram: Datagram) {
         let sender = &self.machines[self.here];
         let receiver = &self.machines[to];
         let Some(Listener { pid, .. }) = receiver.listener else {
@@ -110,7 +111,7 @@ impl Room {
                 Step::Membership(membership::Input::Heard {
                     datagram,
                     from,
-                    way,
+                    mode,
                 }),
             );
         }
@@ -236,7 +237,7 @@ impl Room {
         }
     }
 
-    pub fn close(&mut self, socket: Socket, reason: Farewell) {
+    pub fn close(&mut self, socket: Socket, reason: CloseReason) {
         self.link(socket, Input::Close(reason));
     }
 
@@ -261,7 +262,7 @@ impl Room {
                 if allowance
                     .is_some_and(|granted| !admission.still_allows(key(*remote), granted)) =>
             {
-                self.close(socket, Farewell::Distrusted(String::new()));
+                self.close(socket, CloseReason::Distrusted(String::new()));
             }
             Frame::Control(input) => self.link(socket, input),
             Frame::Message(message) => {

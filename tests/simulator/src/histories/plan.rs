@@ -1,4 +1,4 @@
-//! What a seed stands for: machines, runs, tests and faults.
+//! The scenario generated from a seed: machines, runs, tests and faults.
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU16, NonZeroU64};
@@ -73,7 +73,8 @@ impl Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
     Reports(Outcome),
-    /// The peer ignores withdrawals, answers twice, answers leases that it never had, and asks for huge credit.
+    /// The peer ignores withdrawals, answers twice, answers leases that it never had, and asks for
+    /// huge credit.
     Babbles,
     /// The peer keeps its links alive, and its results to itself.
     Hoards,
@@ -178,7 +179,8 @@ pub struct RunPlan {
     pub local_jobs: u16,
     /// Whether it names all machines by `--peer`, instead of asking its daemon.
     pub names_peers: bool,
-    /// Whether those machines come as workers instead, each at its own time, and from behind any NAT.
+    /// Whether those machines come as workers instead, each at its own time, and from behind any
+    /// NAT.
     pub listens: bool,
     pub confirm: ConfirmFailures,
     pub reruns: u32,
@@ -285,7 +287,8 @@ impl Plan {
         self.tests[id.0 as usize]
     }
 
-    /// Whether a run on this machine can count on the anchor: nothing happens for which a peer is given up for good.
+    /// Whether a run on this machine can count on the anchor: nothing happens for which a peer is
+    /// given up for good.
     pub fn has_anchor(&self, client: usize) -> bool {
         let spoils = |Fault {
                           kind,
@@ -305,7 +308,8 @@ impl Plan {
         self.machines[one].site == Site::Lan && self.machines[other].site == Site::Lan
     }
 
-    /// Whether a machine must find another in the end. Hints come through the anchor, which a revocation may prevent.
+    /// Whether a machine must find another in the end. Hints come through the anchor, which a
+    /// revocation may prevent.
     pub fn must_find(&self, who: usize, whom: usize) -> bool {
         let revokes = self
             .faults
@@ -404,7 +408,8 @@ impl Plan {
     }
 }
 
-/// Machines that do not approve each other trust each other through the anchor. Nobody approves a stranger.
+/// Machines that do not approve each other trust each other through the anchor. Nobody approves a
+/// stranger.
 fn machines(dice: &mut Rng) -> Vec<MachinePlan> {
     // Only a large room leaves peers in reserve, but it costs ten small ones.
     let count = if one_in(dice, 40) {

@@ -45,7 +45,7 @@ impl Pool {
         let test = room
             .plan
             .test(CaseId(case.name.name.parse().expect("a test's number")));
-        let place = if case.is_awaited() {
+        let place = if case.may_block_others() {
             0
         } else {
             self.waiting.len()

@@ -1,4 +1,4 @@
-//! What all processes share: time, clocks, dice, machines, and the steps to come.
+//! State shared by all simulated processes: time, clocks, randomness, machines and pending steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -14,8 +14,8 @@ use flotilla_execution::pool::LocalPool;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
-use flotilla_messages::wire::{Farewell, Hello};
-use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerNews, Place};
+use flotilla_messages::wire::{CloseReason, Hello};
+use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerUpdate, Place};
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_scheduler::aggregator::{self, AggregatorMsg, VerdictPolicy};
@@ -243,7 +243,8 @@ impl Runner {
         }
     }
 
-    /// Stands for all regular timers. The scheduler's is slower than the real one, which keeps histories short.
+    /// Stands for all regular timers. The scheduler's is slower than the real one, which keeps
+    /// histories short.
     fn tick(&mut self, room: &mut Room) {
         self.ticks += 1;
         if self.scheduler.wants_ticks() {
@@ -368,10 +369,10 @@ impl Runner {
                 }
                 Release { .. } => {}
                 Unresponsive { key, .. } => {
-                    self.tell_daemon(room, Step::Status(status::Input::Doubt(key)));
+                    self.tell_daemon(room, Step::Status(status::Input::Unresponsive(key)));
                 }
                 Part { peer, part } => room.post(Step::Aggregator(AggregatorMsg::Event(
-                    EventKind::Peer(PeerNews { peer, part }),
+                    EventKind::Peer(PeerUpdate { peer, part }),
                 ))),
                 Notice(text) => room.post(Step::Aggregator(AggregatorMsg::notice(text))),
                 Candidates(candidates) => {
@@ -420,7 +421,7 @@ impl Runner {
         };
         let input = match news {
             News::Up(..) => proxy::Input::Up,
-            News::Work(message) => proxy::Input::Said(message),
+            News::Work(message) => proxy::Input::Received(message),
             News::Suspected(suspected) => proxy::Input::Suspected(suspected),
             News::Ended(end) => proxy::Input::Ended(end),
             News::Status(_) => unreachable!("a status on the Work port"),
@@ -501,7 +502,7 @@ impl Proxy {
                         socket,
                         end.reason
                             .clone()
-                            .map_or(Farewell::RunOver, Farewell::Other),
+                            .map_or(CloseReason::RunOver, CloseReason::Other),
                     );
                     tell(
                         room,

@@ -1,11 +1,11 @@
-//! Everything that can happen, and its line in a trace.
+//! The events of a simulation, and how each is formatted in a trace.
 
 use flotilla_cluster::{peers, proxy};
 use flotilla_daemon::work::{queue, session, sharing};
 use flotilla_daemon::{registry, status};
 use flotilla_execution::executor::{ExecutorEventKind, ExecutorId, Lease, LeaseId, LeaseResult};
 use flotilla_messages::port::status::StatusMessage;
-use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint};
 use flotilla_net::link::{self, Allowance, End};
@@ -82,7 +82,8 @@ pub enum Step {
 }
 
 impl Step {
-    /// Returns the line of the trace; `None` for timers, and for steps that only carry what another one shows.
+    /// Returns the line of the trace; `None` for timers, and for steps that only carry what another
+    /// one shows.
     pub fn describe(&self) -> Option<String> {
         Some(match self {
             Self::Review
@@ -137,7 +138,7 @@ impl Step {
             Self::Trust(trust::Input::Approve(key)) => {
                 format!("Trust(Approve({}))", Fingerprint::from_key(key))
             }
-            Self::Session(job, session::Input::SelectionSnapshot { lease, .. }) => {
+            Self::Session(job, session::Input::Reclaimed { lease, .. }) => {
                 format!("job {job}: lease {lease} is recalled")
             }
             Self::Scheduler(scheduler::Input::Found(entries)) => {
@@ -203,16 +204,16 @@ fn executor_event(event: &ExecutorEventKind) -> Option<String> {
 }
 
 fn work_message(message: &WorkMessage) -> String {
-    let entry = |news: &RemoteNews| match news {
-        RemoteNews::Started { lease, .. } => format!("{lease} starts"),
-        RemoteNews::Finished {
+    let entry = |news: &LeaseUpdate| match news {
+        LeaseUpdate::Started { lease, .. } => format!("{lease} starts"),
+        LeaseUpdate::Finished {
             lease,
             ending: RemoteEnding::Judged(run),
             ..
         } => {
             format!("{lease} {}", run.judgement.outcome)
         }
-        RemoteNews::Finished { lease, ending, .. } => format!("{lease} {ending:?}"),
+        LeaseUpdate::Finished { lease, ending, .. } => format!("{lease} {ending:?}"),
     };
     match message {
         WorkMessage::Packet(_) => "Packet".into(),

@@ -7,12 +7,12 @@ use flotilla_daemon::status;
 use flotilla_daemon::work::queue::{self, ClientQueue};
 use flotilla_daemon::work::session::{Effect, Input, Session};
 use flotilla_daemon::work::sharing::{self, Demand, Sharing};
-use flotilla_daemon::work::{AdmissionPolicy, Patience};
+use flotilla_daemon::work::{AdmissionPolicy, ClientTimeouts};
 use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::status::Load;
-use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::port::work::{LeaseUpdate, RemoteEnding, WorkMessage};
+use flotilla_messages::wire::CloseReason;
 use flotilla_net::link::LinkId;
 use flotilla_net::trust::TrustedKeys;
 
@@ -60,7 +60,7 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
         (Some(Lie::Hoards), WorkMessage::News(_)) => return,
         (Some(Lie::Reports(outcome)), WorkMessage::News(all)) => {
             for news in all {
-                if let RemoteNews::Finished {
+                if let LeaseUpdate::Finished {
                     ending: RemoteEnding::Judged(run),
                     ..
                 } = news
@@ -72,7 +72,7 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
         (Some(Lie::Babbles), WorkMessage::Ready { credit }) => *credit = u32::MAX,
         (Some(Lie::Babbles), WorkMessage::News(all)) => {
             room.send(socket, News::Work(WorkMessage::News(all.clone())));
-            for RemoteNews::Started { lease, .. } | RemoteNews::Finished { lease, .. } in all {
+            for LeaseUpdate::Started { lease, .. } | LeaseUpdate::Finished { lease, .. } in all {
                 *lease += room.dice.u64(..2) << 32;
             }
         }
@@ -158,7 +158,9 @@ impl WorkPort {
             }
             (News::Ended(_), false) => self.queue(room, queue::Input::Left(link)),
             (News::Work(WorkMessage::Withdraw(_)), true) if lie(room) == Some(Lie::Babbles) => {}
-            (News::Work(message), true) => self.session(room, socket, Input::Said(message)),
+            (News::Work(message), true) => {
+                self.session(room, socket, Input::ClientMessage(message));
+            }
             (News::Ended(end), true) => {
                 self.session(room, socket, Input::LinkEnded(end.to_string()));
             }
@@ -176,8 +178,10 @@ impl WorkPort {
         use queue::Effect::*;
         for effect in effects(|out| self.queue.handle(input, out)) {
             match effect {
-                TellAhead { link, ahead } => say(room, socket(link), WorkMessage::Queue { ahead }),
-                TellDraining(link) => say(room, socket(link), WorkMessage::Draining),
+                SendPosition { link, ahead } => {
+                    say(room, socket(link), WorkMessage::Queue { ahead });
+                }
+                SendDraining(link) => say(room, socket(link), WorkMessage::Draining),
                 Begin(link) => self.begin(room, socket(link)),
 
                 Close { link, reason } => room.close(socket(link), reason),
@@ -186,7 +190,7 @@ impl WorkPort {
                 RefuseSession(link) => {
                     room.post(Step::Session(
                         socket(link),
-                        Input::Refuse(Farewell::Distrusted(String::new())),
+                        Input::Refuse(CloseReason::Distrusted(String::new())),
                     ));
                 }
                 StopSession(reason) => self.tell_sessions(room, || Input::Stop(reason.clone())),
@@ -214,7 +218,7 @@ impl WorkPort {
         let session = Session::new(
             room.now,
             policy,
-            Patience::default(),
+            ClientTimeouts::default(),
             self.sharing.share().slots,
         );
         self.jobs.insert(
@@ -286,7 +290,8 @@ impl WorkPort {
         let Some(job) = self.jobs.get_mut(&socket) else {
             return;
         };
-        let is_honest_talk = matches!(input, Input::Said(_)) && room.machine().lie.is_none();
+        let is_honest_talk =
+            matches!(input, Input::ClientMessage(_)) && room.machine().lie.is_none();
         for effect in effects(|out| job.session.handle(room.now, input, out)) {
             if is_honest_talk && let Effect::Send(WorkMessage::Refused { reason }) = &effect {
                 panic!(
@@ -312,10 +317,10 @@ impl Job {
             Effect::Send(message) => say(room, socket, message),
             Effect::Admitted(_) => {}
             Effect::Patch(_) => unreachable!("no client has bases"),
-            Effect::Survey if room.machine().inputs.contains(&client) => {
-                answer(room, Input::Surveyed(Vec::new()));
+            Effect::Scan if room.machine().inputs.contains(&client) => {
+                answer(room, Input::Scanned(Vec::new()));
             }
-            Effect::Survey => answer(room, Input::Surveyed(vec![Digest::from_content(b"")])),
+            Effect::Scan => answer(room, Input::Scanned(vec![Digest::from_content(b"")])),
             Effect::Store(_) | Effect::Prepare if room.is_disk_full() => {
                 // The room may be taken by other jobs; the client may then come back.
                 let input = if room.dice.bool() {
@@ -352,7 +357,7 @@ impl Job {
                 for Execution { lease, case, .. } in self.host.waiting.drain(..).rev() {
                     room.post(Step::Session(
                         socket,
-                        Input::SelectionSnapshot {
+                        Input::Reclaimed {
                             lease: lease.0,
                             case: Box::new(case),
                         },

@@ -1,4 +1,4 @@
-//! One history: starts processes, causes faults, and checks that everything comes to an end.
+//! One history: starts processes, injects faults, and checks that everything terminates.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,11 @@ pub const FAULTS: &str = "faults during a run";
 /// In safety mode, runs are interrupted at this time, and must end within [`STOPPING`].
 const PATIENCE: Micros = 80 * SECOND;
 const STOPPING: Micros = 5 * SECOND;
-/// In liveness mode, runs must end by this time. A shared peer may keep one waiting for 30 times `peer-timeout`.
+/// In liveness mode, runs must end by this time. A shared peer may keep one waiting for 30 times
+/// `peer-timeout`.
 const LAST_END: Micros = 3000 * SECOND;
-/// The time for daemons to settle after the last run and the last fault. It is too short for a dial that was taken
-/// for hopeless by mistake.
+/// The time for daemons to settle after the last run and the last fault. It is too short for a dial
+/// that was taken for hopeless by mistake.
 const SETTLING: Micros = 120 * SECOND;
 /// `work.drain`: shorter than the longest tests.
 const DRAIN: Micros = 6 * SECOND;
@@ -174,7 +175,8 @@ impl World {
             Step::Start(run) => {
                 let daemon = &mut self.daemons[room.plan.runs[run].machine];
                 if let Some(daemon) = daemon {
-                    // Until it notices a jump of the date, its trust differs from what the runner reads on disk.
+                    // Until it notices a jump of the date, its trust differs from what the runner
+                    // reads on disk.
                     room.enter(daemon.pid);
                     daemon.step(room, Step::Trust(trust::Input::Tick));
                 }

@@ -2,8 +2,8 @@
 //!
 //! `cargo run --release -p flotilla-simulator -- mesh [DAEMONS]`; 1000 need about 3 GB of memory.
 //!
-//! CPU is the time in the cores and for signatures. Sockets, TLS, encoding and heartbeats are left out, and so is the
-//! memory of a daemon without peers: `benches/run.py idle` measures a real one.
+//! CPU is the time in the cores and for signatures. Sockets, TLS, encoding and heartbeats are left
+//! out, and so is the memory of a daemon without peers: `benches/run.py idle` measures a real one.
 
 mod node;
 #[cfg(test)]
@@ -54,7 +54,8 @@ pub fn measure(size: usize) -> Result<(), Box<dyn Error>> {
     let worst = shares().fold(0.0, f64::max);
     println!("{size} daemons, idle for {seconds} s; each of them:");
     println!("CPU: {mean:.3} % of a core, at most {worst:.3} %");
-    // The daemons of this process share their statements; real ones have each as bytes and as content.
+    // The daemons of this process share their statements; real ones have each as bytes and as
+    // content.
     let trust = &world.hosts[0].node.trust;
     let held = trust.trusted().filter_map(|key| trust.held(key));
     let statements: usize = held

@@ -1,4 +1,5 @@
-//! One simulated daemon: the real cores of membership, registry, Status port and trust, wired as their actors wire them.
+//! One simulated daemon: the real cores of membership, registry, Status port and trust, wired as
+//! their actors wire them.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -105,7 +106,8 @@ impl Node {
         }
     }
 
-    /// Handles an input and all that follows from it within the daemon. `unix` is `now` in seconds since 1970.
+    /// Handles an input and all that follows from it within the daemon. `unix` is `now` in seconds
+    /// since 1970.
     pub fn handle(&mut self, now: Instant, unix: u64, input: Input) -> Vec<Output> {
         self.inputs.push_back(input);
         while let Some(input) = self.inputs.pop_front() {
@@ -187,7 +189,7 @@ impl Node {
             Effect::Dial { key, addresses } => {
                 Input::Status(status::Input::Dial { key, addresses })
             }
-            Effect::Bound(bounded) => Input::Status(status::Input::Bound(bounded)),
+            Effect::LimitLinks(bounded) => Input::Status(status::Input::LimitLinks(bounded)),
             Effect::Announced { issuer, serial } => {
                 Input::Trust(trust::Input::Announced { issuer, serial })
             }

@@ -1,4 +1,5 @@
-//! More daemons than can all link to each other, simulated over their real cores. A tick is a second.
+//! More daemons than can all link to each other, simulated over their real cores. A tick is a
+//! second.
 
 use flotilla_daemon::registry;
 use flotilla_daemon::status::FULL_MESH;

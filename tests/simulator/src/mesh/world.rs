@@ -1,4 +1,5 @@
-//! Simulated daemons on one network. Time passes in ticks, and all that is sent in a tick arrives in it, in order.
+//! Simulated daemons on one network. Time passes in ticks, and all that is sent in a tick arrives
+//! in it, in order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -12,7 +13,7 @@ use flotilla_messages::statement::{Statement, StatementError};
 use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
 use flotilla_messages::{Datagram, Fingerprint};
 use flotilla_net::link::{Allowance, End, LinkId};
-use flotilla_net::membership::{self, Destination, Way};
+use flotilla_net::membership::{self, DeliveryMode, Destination};
 use flotilla_net::trust::{self, Policy, State};
 
 use super::node::{Input, Node, Output};
@@ -185,8 +186,8 @@ impl World {
             own: node.name,
             others: None,
         };
-        let standings = node.trust.standings(self.unix());
-        let views = standings.iter().map(|peer| {
+        let trust_statuses = node.trust.trust_statuses(self.unix());
+        let views = trust_statuses.iter().map(|peer| {
             view(
                 peer.key,
                 node.registry.table().get(&peer.key),
@@ -289,20 +290,20 @@ impl World {
             return;
         };
         let cost = begun.elapsed();
-        let (receivers, way) = match to {
-            Destination::Everyone { .. } => (0..self.hosts.len(), Way::Group),
-            Destination::One(to) => (host_at(to)..host_at(to) + 1, Way::Direct),
+        let (receivers, mode) = match to {
+            Destination::Everyone { .. } => (0..self.hosts.len(), DeliveryMode::Group),
+            Destination::One(to) => (host_at(to)..host_at(to) + 1, DeliveryMode::Direct),
         };
         for host in receivers {
             let shares_group = self.hosts[host].site == self.hosts[from].site;
-            if (self.reaches)(from, host) && (shares_group || way == Way::Direct) {
+            if (self.reaches)(from, host) && (shares_group || mode == DeliveryMode::Direct) {
                 self.hosts[host].busy += cost;
                 self.give(
                     host,
                     Input::Membership(membership::Input::Heard {
                         datagram,
                         from: address(from),
-                        way,
+                        mode,
                     }),
                 );
             }

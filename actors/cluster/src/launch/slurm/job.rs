@@ -1,4 +1,4 @@
-//! The job of a run's pilots: its directory, its submission, and its cancellation.
+//! Prepares, submits and cancels the Slurm job that runs the pilots.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
@@ -21,23 +21,25 @@ use crate::launch::binaries::{Binaries, WorkerBinary};
 use crate::launch::process::{self, CommandStream};
 use crate::launch::{LaunchError, SlurmOptions};
 
-/// The maximum time for a command of Slurm. They try for a while to reach a controller that is down.
+/// The timeout for Slurm commands, which retry for a while if the controller is down.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the end of a run waits for the cancellation, which goes on without it.
+/// How long a finishing run waits for the cancellation. After that, it continues in the background.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Copies of the program that were not used for this long are removed.
+/// Copies of the binary that have not been used for this long are removed.
 const BINARY_AGE: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-/// The bits of a mode that let the group or everybody write.
+/// The group-write and world-write permission bits.
 const OTHERS_WRITE: u32 = 0o022;
-/// The bit of a mode with which only its owner can remove or rename an entry, as in `/tmp`.
+/// The sticky bit: only an entry's owner can remove or rename it, as in `/tmp`.
 const STICKY: u32 = 0o1000;
 
-/// The reaper of the job, with the directory and the arguments of `sbatch`. It submits the job itself, so there is no
-/// moment in which the death of the runner would leave it behind. It cancels the job when its input ends.
+/// The reaper script, which takes the job directory and the `sbatch` arguments. It cancels the job
+/// when its standard input is closed. It also submits the job, so there is no window in which a
+/// dying runner could leak it.
 ///
-/// Sites wrap `sbatch` in scripts that print more, drop `--parsable`, or fail after the submission. So the id may be on any
-/// line, in either form. If there are several, none is taken: it may be that of another job.
+/// Sites wrap `sbatch` in scripts that print extra output, drop `--parsable`, or fail after
+/// submitting, so the id may appear on any line and in either format. If there are several ids,
+/// none is used, to avoid cancelling the wrong job.
 const REAPER: &str = r#"
 trap '' HUP INT TERM PIPE
 dir=$1; shift
@@ -52,13 +54,14 @@ if [ $(echo "$job" | wc -w) -eq 1 ]; then
   for pause in 2 10 60 300 0; do scancel --quiet "$@" && break; sleep $pause; done
 else
   printf '%s\n' "$said"
-  [ $status -ne 0 ] || echo "cannot tell the id of the job: find it with squeue, and cancel it with scancel"
+  [ $status -ne 0 ] || echo "cannot determine the job id: find it with squeue, and cancel it with scancel"
 fi
 rm -rf "$dir" || { exec >&- 2>&-; sleep 30; rm -rf "$dir"; }
 "#;
 
-/// The batch script, with the directory and more options of the worker. The runner listens before a pilot is submitted, so
-/// a pilot that finds none does not keep its node for long.
+/// The batch script, which takes the job directory and additional worker options. The runner is
+/// listening before any pilot is submitted, so a pilot that cannot reach it releases its node
+/// quickly.
 const PILOT: &str = r#"#!/bin/sh
 dir=$1; shift
 platform=$(uname -m)-$(uname -s | tr A-Z a-z)
@@ -67,7 +70,7 @@ exec "$dir/runner-$platform" --subcommand=worker --join-secret-file="$dir/token"
   --pilot="$SLURM_ARRAY_TASK_ID" --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
 "#;
 
-/// A job that was submitted. It is cancelled when this is dropped.
+/// A submitted job. Dropping it cancels the job.
 pub(super) struct SlurmJob {
     /// As `sbatch --parsable` prints it: `ID` or `ID;CLUSTER`.
     pub id: String,
@@ -77,7 +80,7 @@ pub(super) struct SlurmJob {
 }
 
 impl SlurmJob {
-    /// Submits the pilots, which join at these `addresses`. `program` is this program.
+    /// Submits the pilots, which will connect to `addresses`. `program` is the current executable.
     pub(super) async fn submit(
         options: &SlurmOptions,
         program: &Path,
@@ -160,19 +163,20 @@ pub(in crate::launch) async fn check(
         .into_iter()
         .chain(arguments(options))
         .chain(["--test-only".into(), "--wrap=true".into()]);
-    let [_, words] = process::output(program, argv.collect(), COMMAND_TIMEOUT).await?;
-    let start = words
+    let [_, stderr] = process::output(program, argv.collect(), COMMAND_TIMEOUT).await?;
+    let start = stderr
         .split_once(" to start at ")
         .and_then(|(_, rest)| rest.split(' ').next());
     Ok(start.map_or_else(
         || "Slurm accepts the job".into(),
-        |time| format!("Slurm expects the first to start at {time}"),
+        |time| format!("Slurm expects the first pilot to start at {time}"),
     ))
 }
 
-/// Returns a command without the user's variables that hide a job from `squeue` and `scancel`, delay its id, or divert its
-/// log. Other variables of `sbatch` stay: sites choose the account and the partition with them.
-pub(super) fn with_plain_environment(words: &[&str]) -> Vec<OsString> {
+/// Wraps a command in `env` to unset variables that would hide the job from `squeue` and `scancel`,
+/// delay its id, or redirect its log. Other `sbatch` variables are kept, because sites use them to
+/// select the account and partition.
+pub(super) fn with_plain_environment(command: &[&str]) -> Vec<OsString> {
     let mut argv = vec!["env".into()];
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
@@ -181,11 +185,12 @@ pub(super) fn with_plain_environment(words: &[&str]) -> Vec<OsString> {
             argv.extend(["-u".into(), name]);
         }
     }
-    argv.extend(words.iter().map(OsString::from));
+    argv.extend(command.iter().map(OsString::from));
     argv
 }
 
-/// The user's arguments may replace the first of ours, but not the last.
+/// Returns the `sbatch` arguments. The user's arguments can override the job name, but not the
+/// options that are appended after them.
 fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
     let array = format!("--array=1-{}", options.pilots);
     let last = [
@@ -210,10 +215,11 @@ fn lay_out(dir: &Path, copies: &[(String, PathBuf)], secret: &JoinSecret) -> io:
     secret.write(&dir.join("token"))
 }
 
-/// Copies a program to where the nodes can run it, unless a sound copy is there. It may be rebuilt while pilots wait.
+/// Copies a binary to where the nodes can run it, unless a valid copy already exists. A copy is
+/// needed because the original may be rebuilt while pilots are queued.
 fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     let path = dir.join(&binary.name);
-    // Another user could change a file of theirs after its digest was checked.
+    // If another user owned the file, they could modify it after the digest check.
     let is_ours = path
         .symlink_metadata()
         .is_ok_and(|found| other_owner(&found).is_none());
@@ -237,7 +243,7 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// Removes the copies of the program that have not been used for [`BINARY_AGE`].
+/// Removes copies of the binary that have not been used for [`BINARY_AGE`].
 fn remove_old_copies(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)?.flatten() {
         let is_copy = entry.file_name().as_encoded_bytes().starts_with(b"runner-");
@@ -253,15 +259,17 @@ fn remove_old_copies(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Creates a directory unless it exists, and checks that only this user and root can replace the user's files in it.
+/// Creates a directory unless it exists, and checks that only this user and root can replace the
+/// user's files in it.
 fn make_private(dir: &Path) -> io::Result<()> {
-    // The tests of root run as another user, who must reach the program and the store.
+    // When root runs tests, they run as another user, who needs access to the binary and the store.
     let mode = if guest_user().is_some() { 0o711 } else { 0o700 };
     DirBuilder::new().recursive(true).mode(mode).create(dir)?;
     check_path(dir)
 }
 
-/// Links are checked rather than resolved, because the nodes may know the directory only by the path that was given.
+/// Checks that no other user can modify `path` or its ancestors. Symlinks are checked rather than
+/// resolved, because the nodes may only know the directory by the configured path.
 fn check_path(path: &Path) -> io::Result<()> {
     for part in path.ancestors() {
         let found = part.symlink_metadata()?;

@@ -1,6 +1,8 @@
-//! Pilots: workers that Slurm starts as the tasks of one job array, and that join the run as any other worker does.
+//! Pilots: workers that Slurm starts as the tasks of a job array, and that then join the run like
+//! any other worker.
 //!
-//! [`Pilots`] submits the job, gives the pilots a [`JoinListener`] with a new secret, and asks the queue about the pilots that do not.
+//! [`Pilots`] submits the job, opens a [`JoinListener`] with a fresh secret, and polls the queue
+//! for the state of pilots that have not connected.
 
 mod job;
 
@@ -23,70 +25,71 @@ use super::binaries::Binaries;
 use super::process::{last_lines, output};
 use super::{JoinListener, LaunchError, SlurmOptions};
 
-/// The first pause between two calls of `squeue`.
+/// The initial interval between `squeue` calls.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between two calls. Sites ask users not to call it often.
+/// The maximum interval between `squeue` calls. Sites ask users not to poll frequently.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
-/// After this time the user is told that pilots still wait.
-const SILENT: Duration = Duration::from_secs(3);
-/// A task has left the queue if this many answers in a row lack it. One is not enough: a busy controller or a site's cache
-/// gives empty answers, and Slurm lists a task for minutes after its end.
+/// How long to wait before reporting that pilots are still queued.
+const NOTICE_DELAY: Duration = Duration::from_secs(3);
+/// A task is considered gone once it is missing from this many consecutive responses. One is not
+/// enough: a busy controller or a site's cache can return empty responses, and Slurm keeps listing
+/// a task for minutes after it finishes.
 const MAX_ABSENCES: u32 = 4;
-/// The limit for a task that no answer has had yet. The pauses between questions grow, so these take more than a minute,
-/// which outlasts a cache that was filled before the job was submitted.
+/// Like [`MAX_ABSENCES`], for a task that has never been listed. With backoff, this many polls take
+/// over a minute, which outlasts a cache entry from before the job was submitted.
 const MAX_FIRST_ABSENCES: u32 = 8;
 
 /// The pilots of one run.
 #[derive(Default)]
 pub(super) struct Pilots {
     state: RefCell<PilotsState>,
-    /// Signals any change of the state.
+    /// Notified on every state change.
     changed: watch::Sender<()>,
-    /// Signals that another pilot is awaited.
+    /// Notified when the run starts waiting for another pilot.
     wanted: Notify,
     job: RefCell<Option<SlurmJob>>,
 }
 
 #[derive(Default)]
 struct PilotsState {
-    /// Where pilots arrive, with their numbers as ids.
+    /// The listener that pilots connect to, using their numbers as ids.
     join_listener: Option<Rc<JoinListener>>,
     awaited: BTreeSet<u32>,
-    /// Why a pilot will not come.
+    /// The pilots that will never connect, and why.
     ended: BTreeMap<u32, String>,
-    /// Why none will.
+    /// An error that prevents all pilots from connecting.
     failure: Option<String>,
     is_closed: bool,
 }
 
 impl Pilots {
-    /// Submits the job, and takes connections until [`close`](Self::close).
+    /// Submits the job, and accepts connections until [`close`](Self::close).
     pub(super) async fn run(
         &self,
         options: &SlurmOptions,
         program: &Path,
         binaries: &Binaries,
-        tell: &dyn Fn(String),
+        notify: &dyn Fn(String),
     ) {
         let mut changed = self.changed.subscribe();
         let closed =
             async { while !self.state.borrow().is_closed && changed.changed().await.is_ok() {} };
         tokio::select! {
             () = closed => {}
-            Err(error) = self.serve(options, program, binaries, tell) => {
+            Err(error) = self.serve(options, program, binaries, notify) => {
                 self.change(|state| state.failure = Some(error.to_string()));
             }
         }
     }
 
-    /// Waits for a pilot. Returns its connection, or why it will not come.
+    /// Waits for a pilot and returns its connection. Fails if the pilot will never connect.
     pub(super) async fn take(&self, number: u32) -> Result<Box<dyn ByteStream>, LaunchError> {
         let mut changed = self.changed.subscribe();
         self.state.borrow_mut().awaited.insert(number);
         self.wanted.notify_one();
         let id = number.to_string();
         let result = loop {
-            if let Some(reason) = self.state.borrow().why_not(number) {
+            if let Some(reason) = self.state.borrow().failure_reason(number) {
                 break Err(LaunchError::Failed(reason));
             }
             let join_listener = self.join_listener();
@@ -98,14 +101,14 @@ impl Pilots {
             };
             tokio::select! {
                 stream = arrival => break Ok(stream),
-                news = changed.changed() => news.map_err(std::io::Error::other)?,
+                result = changed.changed() => result.map_err(std::io::Error::other)?,
             }
         };
         self.state.borrow_mut().awaited.remove(&number);
         result
     }
 
-    /// Returns where pilots arrive, once the job is being submitted.
+    /// Returns the listener for pilots, once submission has started.
     pub(super) fn join_listener(&self) -> Option<Rc<JoinListener>> {
         self.state.borrow().join_listener.clone()
     }
@@ -137,7 +140,7 @@ impl Pilots {
         options: &SlurmOptions,
         program: &Path,
         binaries: &Binaries,
-        tell: &dyn Fn(String),
+        notify: &dyn Fn(String),
     ) -> Result<(), LaunchError> {
         let secret = JoinSecret::generate()?;
         let join_listener =
@@ -154,21 +157,21 @@ impl Pilots {
         let id = job.id.clone();
         let dir = job.dir.clone();
         self.job.replace(Some(job));
-        tell(format!(
+        notify(format!(
             "submitted Slurm job {id}; its pilots connect to {}",
             addresses.join(" or ")
         ));
         tokio::join!(
             join_listener.serve(Rc::new(drop)),
-            self.watch_queue(program, &id, &dir, tell)
+            self.watch_queue(program, &id, &dir, notify)
         );
         Ok(())
     }
 
-    /// Finds out which of the awaited pilots have ended.
-    async fn watch_queue(&self, program: &Path, id: &str, dir: &Path, tell: &dyn Fn(String)) {
+    /// Polls the queue to detect awaited pilots that have terminated.
+    async fn watch_queue(&self, program: &Path, id: &str, dir: &Path, notify: &dyn Fn(String)) {
         let begun = Instant::now();
-        let mut told = false;
+        let mut reported = false;
         let mut pause = MIN_PAUSE;
         let mut states = TaskStates::default();
         loop {
@@ -180,25 +183,24 @@ impl Pilots {
             if self.state.borrow().awaited.is_empty() {
                 continue;
             }
-            let news = match states.ask(program, id).await {
+            let status = match states.ask(program, id).await {
                 Ok(()) => states
                     .pending()
                     .filter(|(_, why)| *why != "None")
-                    .map(|(count, why)| format!("{count} of its pilots still wait ({why})")),
-                Err(reason) => Some(format!("cannot ask for its state: {reason}")),
+                    .map(|(count, why)| format!("{count} of its pilots are still queued ({why})")),
+                Err(reason) => Some(format!("cannot query its state: {reason}")),
             };
-            if let Some(news) = news
-                && !told
-                && begun.elapsed() > SILENT
+            if let Some(status) = status
+                && !reported
+                && begun.elapsed() > NOTICE_DELAY
             {
-                told = true;
-                tell(format!("Slurm job {id}: {news}"));
+                reported = true;
+                notify(format!("Slurm job {id}: {status}"));
             }
             self.change(|state| {
-                let ended = state
-                    .awaited
-                    .iter()
-                    .filter_map(|&it| Some((it, explained(states.end_of(it)?, it, dir))));
+                let ended = state.awaited.iter().filter_map(|&task| {
+                    Some((task, explained(states.termination_phrase(task)?, task, dir)))
+                });
                 state.ended.extend(ended);
             });
         }
@@ -206,17 +208,20 @@ impl Pilots {
 }
 
 impl PilotsState {
-    /// Returns why this pilot will not come, if that is known.
-    fn why_not(&self, number: u32) -> Option<String> {
+    /// Returns the reason why this pilot will never connect, if known.
+    fn failure_reason(&self, number: u32) -> Option<String> {
         self.failure.as_ref().or(self.ended.get(&number)).cloned()
     }
 }
 
-/// Adds the last words of a pilot to the end of its job.
+/// The phrase that describes a job that exited with an error.
+const FAILED: &str = "has failed";
+
+/// Describes how a pilot's job ended, including the last lines of its log.
 fn explained(end: &str, number: u32, dir: &Path) -> String {
     match flotilla_os::read(&dir.join(format!("{number}.log"))).map(|log| last_lines(&log)) {
-        Ok(Some(words)) => format!("its job {end}: {words}"),
-        Err(_) if end == "has failed" => {
+        Ok(Some(message)) => format!("its job {end}: {message}"),
+        Err(_) if end == FAILED => {
             let dir = dir.ancestors().nth(2).unwrap_or(dir).display();
             format!(
                 "its job {end} without a log: do the nodes share {dir}? (launch.slurm.directory)"
@@ -226,24 +231,25 @@ fn explained(end: &str, number: u32, dir: &Path) -> String {
     }
 }
 
-/// What `squeue` has said about the tasks of the job array.
+/// The states of the job array's tasks, as reported by `squeue`.
 #[derive(Debug, Default)]
 struct TaskStates {
-    /// The tasks of the last answer by number, each with its state and the reason for that.
+    /// The state and reason of each task in the latest response, by task number.
     listed: BTreeMap<u32, (String, String)>,
-    /// The number of answers so far.
+    /// The number of responses so far.
     answers: u32,
-    /// The number of the last answer that had each task.
+    /// For each task, the index of the last response that listed it.
     last_seen: BTreeMap<u32, u32>,
 }
 
 impl TaskStates {
-    /// Asks about a job, given as `ID` or `ID;CLUSTER`. `program` is this program.
+    /// Queries the state of a job, given as `ID` or `ID;CLUSTER`. `program` is the current
+    /// executable.
     async fn ask(&mut self, program: &Path, job: &str) -> Result<(), LaunchError> {
         let (id, cluster) = job
             .split_once(';')
             .map_or((job, None), |(id, cluster)| (id, Some(cluster)));
-        let words = [
+        let args = [
             "squeue",
             "--noheader",
             "--array",
@@ -252,21 +258,24 @@ impl TaskStates {
             "--jobs",
             id,
         ];
-        let mut argv = with_plain_environment(&words);
+        let mut argv = with_plain_environment(&args);
         argv.extend(cluster.map(|cluster| format!("--clusters={cluster}").into()));
         self.note(output(program, argv, COMMAND_TIMEOUT).await)
     }
 
-    /// Takes in what [`output`] has returned. An error is no answer, and changes nothing.
+    /// Records a result of [`output`]. An error is not counted as a response and leaves the state
+    /// unchanged.
     fn note(&mut self, answer: Result<[String; 2], LaunchError>) -> Result<(), LaunchError> {
         let has_failed = answer.is_err();
-        let [lines, words] = answer.unwrap_or_else(|error| [String::new(), error.to_string()]);
+        let [lines, message] = answer.unwrap_or_else(|error| [String::new(), error.to_string()]);
         let listed: BTreeMap<_, _> = lines.lines().filter_map(task).collect();
-        // With --clusters, and behind wrappers, squeue exits with 0 after an error.
-        let is_error = has_failed || (listed.is_empty() && words.contains("error"));
-        // Slurm forgets a job some minutes after its end.
-        if is_error && !words.contains("Invalid job id") {
-            return Err(LaunchError::Failed(words));
+        // With --clusters, or behind a wrapper, squeue exits with code 0 even after an error, so
+        // check its message too.
+        let is_error = has_failed || (listed.is_empty() && message.contains("error"));
+        // Slurm forgets a job a few minutes after it finishes, so treat an unknown job as an empty
+        // response.
+        if is_error && !message.contains("Invalid job id") {
+            return Err(LaunchError::Failed(message));
         }
         self.answers += 1;
         self.last_seen
@@ -275,8 +284,8 @@ impl TaskStates {
         Ok(())
     }
 
-    /// Returns how a task has ended, if it has. Reads well after "its job".
-    fn end_of(&self, task: u32) -> Option<&'static str> {
+    /// Returns how a task ended, if it has, as a phrase that follows "its job".
+    fn termination_phrase(&self, task: u32) -> Option<&'static str> {
         let Some((state, reason)) = self.listed.get(&task) else {
             let is_gone = match self.last_seen.get(&task) {
                 Some(seen) => self.answers - seen >= MAX_ABSENCES,
@@ -292,13 +301,13 @@ impl TaskStates {
             ("PREEMPTED", _) => "was preempted",
             ("OUT_OF_MEMORY", _) => "ran out of memory",
             ("NODE_FAIL" | "BOOT_FAIL", _) => "has lost its node",
-            ("FAILED", _) => "has failed",
+            ("FAILED", _) => FAILED,
             ("COMPLETED" | "COMPLETING", _) => "has ended",
             _ => return None,
         })
     }
 
-    /// Returns the number of tasks that wait in the queue, and the reason that the first one has.
+    /// Returns the number of pending tasks, and the reason why the first one is pending.
     fn pending(&self) -> Option<(usize, &str)> {
         let mut pending = self.listed.values().filter(|(state, _)| state == "PENDING");
         let (_, reason) = pending.next()?;
@@ -306,7 +315,8 @@ impl TaskStates {
     }
 }
 
-/// Reads a line of `squeue`. `None` for other text, such as a wrapper's "12 hours are left".
+/// Parses a line of `squeue` output. Returns `None` for unrelated text, such as a wrapper's "12
+/// hours are left".
 fn task(line: &str) -> Option<(u32, (String, String))> {
     let (number, rest) = line.trim().split_once(' ')?;
     let (state, reason) = rest.split_once(' ')?;
@@ -335,7 +345,7 @@ mod tests {
         states
             .note(said(lines, "error: cannot log this call"))
             .unwrap();
-        let ends = [1, 2, 3, 5].map(|task| states.end_of(task));
+        let ends = [1, 2, 3, 5].map(|task| states.termination_phrase(task));
         assert_eq!(ends, [None, Some("has reached its time limit"), None, None]);
         assert_eq!(states.pending(), Some((2, "Nodes are DOWN")));
     }
@@ -351,14 +361,14 @@ mod tests {
             let mut states = TaskStates::default();
             for _ in 1..MAX_FIRST_ABSENCES {
                 states.note(lacking()).unwrap();
-                assert_eq!(states.end_of(1), None);
+                assert_eq!(states.termination_phrase(1), None);
             }
             states.note(said("1 PENDING Priority", "")).unwrap();
             for _ in 0..MAX_ABSENCES {
-                assert_eq!(states.end_of(1), None);
+                assert_eq!(states.termination_phrase(1), None);
                 states.note(lacking()).unwrap();
             }
-            assert_eq!(states.end_of(1), Some("has left the queue"));
+            assert_eq!(states.termination_phrase(1), Some("has left the queue"));
         }
     }
 
@@ -377,6 +387,6 @@ mod tests {
                     .is_err()
             );
         }
-        assert_eq!(states.end_of(1), None);
+        assert_eq!(states.termination_phrase(1), None);
     }
 }

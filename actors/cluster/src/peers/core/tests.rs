@@ -34,7 +34,7 @@ impl World {
         let effects = world.handle(Input::Begin(vec![bob.clone()]));
         let asked = Effect::Part {
             peer: "bob".into(),
-            part: PeerPart::Asked,
+            part: PeerRole::Asked,
         };
         assert_eq!(
             effects[..2],
@@ -82,7 +82,7 @@ impl World {
         })
     }
 
-    /// Ends the proxy of the first peer, which has shown its key, with this excuse.
+    /// Ends the proxy of the first peer, which has presented its key, for this blameless reason.
     fn blameless(&mut self, blameless: Option<Blameless>, joined: bool) -> Vec<Effect> {
         let end = ProxyEnd {
             blameless,
@@ -203,7 +203,7 @@ fn only_the_peers_that_are_wanted_are_dialled() {
     let told = world.handle(Input::Wanted(0));
     assert_eq!(
         notices(&told),
-        ["leaving out 96 of 100 peers for now: there is too little work for them"]
+        ["not using 96 of 100 peers for now: there is too little work for them"]
     );
     assert_eq!(world.handle(Input::Wanted(0)), []);
     assert_eq!(
@@ -324,7 +324,7 @@ fn changes_of_a_peer_are_reported() {
         notices(&effects),
         ["bob is no longer used: reset; then reset"]
     );
-    let part = PeerPart::Out {
+    let part = PeerRole::Out {
         reason: "reset; then reset".into(),
     };
     assert!(effects.contains(&Effect::Part {
@@ -367,7 +367,8 @@ fn a_run_waits_for_its_last_peer_to_come_back() {
     assert_eq!(world.now - left, WAIT);
 }
 
-/// Regression: the run waited for a draining peer, but no longer dialled the one that had come back.
+/// Regression: the run waited for a draining peer, but no longer dialled the one that had come
+/// back.
 #[test]
 fn no_peer_is_given_up_while_the_run_waits_for_another() {
     let mut world = World::new(true, Some(KEY));
@@ -435,7 +436,7 @@ fn a_key_that_lost_its_trust_is_not_dialled_again() {
         world.handle(distrusted())[..],
         [
             Effect::Part {
-                part: PeerPart::Idle { .. },
+                part: PeerRole::Idle { .. },
                 ..
             },
             Effect::NoneLeft { .. }
@@ -579,8 +580,8 @@ fn key(peer: usize) -> Fingerprint {
     Fingerprint([peer as u8; 32])
 }
 
-/// The model of a run. Only a proxy that the core has started reports facts; all other inputs are noise that must not
-/// change anything.
+/// The model of a run. Only a proxy that the core has started reports facts; all other inputs are
+/// noise that must not change anything.
 struct Model {
     core: PeersCore,
     now: Instant,
@@ -630,11 +631,11 @@ impl Model {
                     );
                     assert!((500..=15_000).contains(&pause.as_millis()));
                     let nobody = !self.peers.values().any(|is| *is == Is::Here);
-                    let patient = match self.last_left {
+                    let may_wait = match self.last_left {
                         Some(then) => self.now < then + WAIT,
                         None => self.failed[&peer] <= MAX_DIALS_ALONE,
                     };
-                    assert!(!(self.alone && nobody) || patient);
+                    assert!(!(self.alone && nobody) || may_wait);
                 }
                 Effect::Rescan(_) => unreachable!("no input changes"),
                 Effect::Distrust { peer, .. } => {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flotilla_execution::executor::{Death, ExecutorEventKind, Failed, Lease, LeaseId, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
-use flotilla_messages::port::work::{MAX_LEASES, RemoteEnding, RemoteNews, WorkMessage};
+use flotilla_messages::port::work::{LeaseUpdate, MAX_LEASES, RemoteEnding, WorkMessage};
 use flotilla_messages::wire::{Codec, Limits};
 use flotilla_messages::{CaseId, Exit, Judgement, Outcome, Output};
 use flotilla_net::link::End;
@@ -38,8 +38,8 @@ fn made(id: u64) -> (LeaseId, super::Made) {
     )
 }
 
-fn finished(lease: u64, ending: RemoteEnding) -> RemoteNews {
-    RemoteNews::Finished {
+fn finished(lease: u64, ending: RemoteEnding) -> LeaseUpdate {
+    LeaseUpdate::Finished {
         lease,
         ending,
         queued: Duration::ZERO,
@@ -82,10 +82,11 @@ impl Bench {
     }
 
     fn say(&mut self, message: WorkMessage) -> &[Effect] {
-        self.take(Input::Said(message))
+        self.take(Input::Received(message))
     }
 
-    /// Lets time pass, with `each` before each second. Returns how many the peer survives; `None` for all 1000.
+    /// Lets time pass, with `each` before each second. Returns how many the peer survives; `None`
+    /// for all 1000.
     fn lasts(&mut self, mut each: impl FnMut(&mut Self, u64)) -> Option<u64> {
         (0..1000).find(|&second| {
             each(self, second);
@@ -96,7 +97,7 @@ impl Bench {
         })
     }
 
-    /// Gives the peer a test with a time limit of 20 s.
+    /// Gives the peer a test with a timeout of 20 s.
     fn give(&mut self, id: u64) {
         let mut case = made(id).1.unwrap();
         case.timeout = Duration::from_secs(20);
@@ -157,12 +158,12 @@ fn a_dead_job_and_a_changed_file_are_not_held_against_the_peer() {
     let died = WorkMessage::JobDied {
         reason: "killed".into(),
     };
-    assert_eq!(blameless(Input::Said(died)), Some(Blameless::JobDied));
+    assert_eq!(blameless(Input::Received(died)), Some(Blameless::JobDied));
     assert_eq!(
         blameless(Input::Outdated("a.js".into())),
         Some(Blameless::Outdated)
     );
-    assert_eq!(blameless(Input::Trouble("no memory".into())), None);
+    assert_eq!(blameless(Input::LocalError("no memory".into())), None);
 }
 
 #[test]
@@ -332,23 +333,23 @@ fn a_test_that_a_peer_cannot_run_or_returns_has_no_verdict() {
     bench.take(Input::Assign((1..=4).map(lease).collect()));
     bench.take(Input::Made((1..=4).map(made).collect()));
     bench.take(Input::Withdraw(vec![LeaseId(3), LeaseId(4)]));
-    let unable = || RemoteEnding::ExecutorError {
+    let executor_error = || RemoteEnding::ExecutorError {
         reason: "no space left".into(),
     };
     for (id, ending) in [
-        (1, unable()),
+        (1, executor_error()),
         (2, RemoteEnding::Withdrawn),
         (3, RemoteEnding::Withdrawn),
-        (4, unable()),
+        (4, executor_error()),
     ] {
         bench.say(WorkMessage::News(vec![finished(id, ending)]));
     }
-    let unable = |reason: &str| LeaseResult::ExecutorError {
+    let executor_error = |reason: &str| LeaseResult::ExecutorError {
         reason: reason.into(),
     };
     let expected = [
-        (1, &unable("no space left")),
-        (2, &unable("it returned the test")),
+        (1, &executor_error("no space left")),
+        (2, &executor_error("it returned the test")),
         (3, &LeaseResult::Withdrawn),
         (4, &LeaseResult::Withdrawn),
     ];
@@ -433,14 +434,14 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
     assert!(!again(Input::Ended(End::RefusedByUs {
         reason: "no".into()
     })));
-    assert!(!again(Input::Said(WorkMessage::Refused {
+    assert!(!again(Input::Received(WorkMessage::Refused {
         reason: "no".into()
     })));
     assert!(
-        !again(Input::Said(WorkMessage::Done)),
+        !again(Input::Received(WorkMessage::Done)),
         "it violated the protocol"
     );
-    assert!(!again(Input::Trouble("a file has changed".into())));
+    assert!(!again(Input::LocalError("a file has changed".into())));
     assert!(!again(Input::Distrusted("revoked".into())));
     assert!(!again(Input::Stop));
 }
@@ -468,7 +469,7 @@ fn neither_bye_nor_silence_is_a_death() {
         Some(Death::Daemon)
     );
     assert_eq!(
-        death(Input::Said(WorkMessage::JobDied {
+        death(Input::Received(WorkMessage::JobDied {
             reason: "killed".into()
         })),
         Some(Death::JobProcess)
@@ -487,19 +488,27 @@ fn a_peer_that_never_gets_ready_is_given_up_unless_inputs_flow() {
     };
     assert_eq!(lasts(None, |_| Input::Suspected(false)), Some(10));
     assert_eq!(
-        lasts(Some(2), |_| Input::Said(WorkMessage::Queue { ahead: 1 })),
+        lasts(Some(2), |_| Input::Received(WorkMessage::Queue {
+            ahead: 1
+        })),
         Some(300)
     );
     assert_eq!(
-        lasts(Some(0), |_| Input::Said(WorkMessage::Queue { ahead: 0 })),
+        lasts(Some(0), |_| Input::Received(WorkMessage::Queue {
+            ahead: 0
+        })),
         Some(10)
     );
     assert_eq!(
-        lasts(Some(0), |_| Input::Said(WorkMessage::Want(Vec::new()))),
+        lasts(Some(0), |_| Input::Received(WorkMessage::Want(Vec::new()))),
         Some(10)
     );
-    assert_eq!(lasts(Some(0), |_| Input::Took(100)), Some(10), "a trickle");
-    assert_eq!(lasts(Some(0), |_| Input::Took(20_000)), None);
+    assert_eq!(
+        lasts(Some(0), |_| Input::Transferred(100)),
+        Some(10),
+        "a trickle"
+    );
+    assert_eq!(lasts(Some(0), |_| Input::Transferred(20_000)), None);
     assert_eq!(
         lasts(Some(0), |second| Input::Fetches(if second == 0 {
             50_000_000
@@ -554,7 +563,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     };
     let name = fake::name(CaseId(0));
     let news = prop_oneof![
-        (0..30_u64).prop_map(move |lease| RemoteNews::Started {
+        (0..30_u64).prop_map(move |lease| LeaseUpdate::Started {
             lease,
             name: name.clone()
         }),

@@ -1,4 +1,5 @@
-//! How the registry finds peers without datagrams: it keeps their addresses, exchanges hints, and dials.
+//! Finds peers without UDP discovery: by remembering their addresses, exchanging hints (signed
+//! address records) with neighbours, and dialling.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -12,14 +13,15 @@ use flotilla_net::trust::identity::{AddressBook, AddressEntry};
 use super::{Effect, RegistryCore};
 use crate::registry::PeerRecord;
 
-/// The number of addresses that are kept of the links to one peer.
+/// How many addresses of earlier links are remembered for each peer.
 const MAX_REACHED: usize = 2;
-/// The maximum number of dials of the search at a time.
+/// The maximum number of concurrent dials by the search.
 const MAX_DIALS: usize = 16;
-/// That number if links are bounded: each success displaces a neighbour.
+/// Replaces [`MAX_DIALS`] while the number of links is limited. It is lower because each successful
+/// dial then displaces a neighbour.
 const MAX_DIALS_IF_BOUNDED: usize = 2;
-/// Up to this many records, a key keeps its entry when it loses trust. So a revoked machine still has its name, and one
-/// that is approved again is found.
+/// While the table has at most this many records, a key that loses trust keeps its entry. A revoked
+/// machine then keeps its name, and can be found if it is approved again.
 const MAX_TO_KEEP_DISTRUSTED: usize = 1024;
 
 impl RegistryCore {
@@ -28,13 +30,16 @@ impl RegistryCore {
         if !std::mem::take(&mut self.book_has_changed) {
             return None;
         }
-        let kept = self.table.iter().filter(|(_, seen)| seen.has_entry());
-        Some(kept.map(|(key, seen)| (*key, seen.entry.clone())).collect())
+        let kept = self.table.iter().filter(|(_, record)| record.has_entry());
+        Some(
+            kept.map(|(key, record)| (*key, record.entry.clone()))
+                .collect(),
+        )
     }
 
     pub(super) fn restore(&mut self, now: Instant, trusted: Vec<Fingerprint>, book: AddressBook) {
         for (key, entry) in book {
-            self.table.change(now, key, |seen| seen.entry = entry);
+            self.table.change(now, key, |record| record.entry = entry);
         }
         for key in trusted {
             self.search.trust(now, key);
@@ -45,11 +50,11 @@ impl RegistryCore {
         self.search.distrust(key);
         if self.table.len() > MAX_TO_KEEP_DISTRUSTED {
             self.change_entry(now, key, |entry| *entry = AddressEntry::default());
-            self.table.change(now, key, |seen| seen.hint = None);
+            self.table.change(now, key, |record| record.hint = None);
         }
     }
 
-    /// Changes the entry of a key. Returns whether it differs from before.
+    /// Updates a key's address book entry. Returns whether it changed.
     pub(super) fn change_entry(
         &mut self,
         now: Instant,
@@ -57,16 +62,17 @@ impl RegistryCore {
         change: impl FnOnce(&mut AddressEntry),
     ) -> bool {
         let mut differs = false;
-        self.table.change(now, key, |seen| {
-            let before = seen.entry.clone();
-            change(&mut seen.entry);
-            differs = seen.entry != before;
+        self.table.change(now, key, |record| {
+            let before = record.entry.clone();
+            change(&mut record.entry);
+            differs = record.entry != before;
         });
         self.book_has_changed |= differs;
         differs
     }
 
-    /// Notes an address of a peer's Status port that rests on more than a hint.
+    /// Records an address of a peer's Status port that comes from a link or the user, rather than
+    /// only from a hint.
     pub(super) fn locate(&mut self, now: Instant, key: Fingerprint, address: SocketAddr) {
         let address = canonical(address);
         let mut is_new = false;
@@ -81,7 +87,8 @@ impl RegistryCore {
         }
     }
 
-    /// Tells a new neighbour where this machine is, and where it sees the neighbour.
+    /// Sends a new neighbour this machine's hint, and the address at which this machine sees the
+    /// neighbour.
     pub(super) fn greet(&mut self, key: Fingerprint, at: SocketAddr, effects: &mut Vec<Effect>) {
         let host = at.ip().to_canonical();
         self.search.linked(key, host);
@@ -104,16 +111,19 @@ impl RegistryCore {
         match message {
             HintMessage::SeenAt(host) => self.own_hint.seen_at(host.to_canonical()),
             HintMessage::Want(wanted) => {
-                let hints: Vec<_> = wanted.iter().filter_map(|it| self.newer_hint(it)).collect();
+                let hints: Vec<_> = wanted
+                    .iter()
+                    .filter_map(|known| self.newer_hint(known))
+                    .collect();
                 if !hints.is_empty() {
                     effects.push(Effect::Tell(from, HintMessage::Hints(hints)));
                 }
             }
             HintMessage::Hints(hints) => {
                 for hint in hints {
-                    self.take_hint(now, from, hint);
+                    self.accept_hint(now, from, hint);
                 }
-                // The neighbour's own hint may be the first word of its Work port.
+                // The neighbour's own hint may be the first information about its Work port.
                 self.check(now, from, effects);
             }
         }
@@ -125,24 +135,29 @@ impl RegistryCore {
         is_wanted.then(|| held.clone())
     }
 
-    /// Takes a hint from a neighbour, unless it is forged, stale, or of a key that is not trusted.
-    fn take_hint(&mut self, now: Instant, from: Fingerprint, signed: SignedHint) {
+    /// Accepts a hint from a neighbour, unless it is forged, stale, or issued by an untrusted key.
+    fn accept_hint(&mut self, now: Instant, from: Fingerprint, signed: SignedHint) {
         let Some(issuer) = signed.issuer() else {
             return;
         };
-        // A neighbour is trusted, even if the registry has not heard that decision yet.
-        let is_own_word = issuer == from;
-        if !is_own_word && !self.search.trusts(issuer) {
+        // A neighbour is always trusted, even if the registry has not received that decision yet.
+        let is_from_issuer = issuer == from;
+        if !is_from_issuer && !self.search.trusts(issuer) {
             return;
         }
-        // What a machine says over its own link is never stale, even if its clock and its serials went back.
-        let known = self.table.get(&issuer).map_or(0, |seen| seen.entry.serial);
-        if (!is_own_word && signed.hint.serial <= known) || !signed.verify() {
-            log::debug!("{from} has sent a stale or forged hint of {issuer}");
+        // A hint that comes directly from its issuer is never stale, even if the issuer's clock and
+        // serials went backwards.
+        let known = self
+            .table
+            .get(&issuer)
+            .map_or(0, |record| record.entry.serial);
+        if (!is_from_issuer && signed.hint.serial <= known) || !signed.verify() {
+            log::debug!("{from} sent a stale or forged hint for {issuer}");
             return;
         }
 
-        // Many machines have the same address on a bridge for containers, where this one would dial itself.
+        // Container bridges give many machines the same address. Dialling it would reach this
+        // machine itself.
         let own_port = self.own_hint.signed().hint.status_port;
         let mut hinted = signed.hint.status_addresses();
         hinted.retain(|at| at.port() != own_port || !self.own_hint.has_interface(at.ip()));
@@ -151,19 +166,23 @@ impl RegistryCore {
             entry.serial = signed.hint.serial;
             entry.hinted = hinted;
         });
-        let link = self.table.get(&issuer).and_then(|seen| seen.hello.as_ref());
+        let link = self
+            .table
+            .get(&issuer)
+            .and_then(|record| record.hello.as_ref());
         match link {
-            Some(&(mut address, _)) if is_own_word => {
+            Some(&(mut address, _)) if is_from_issuer => {
                 address.set_port(signed.hint.status_port);
                 self.locate(now, issuer, address);
             }
             _ => self.search.begin(now, issuer),
         }
         self.table
-            .change(now, issuer, |seen| seen.hint = Some(signed));
+            .change(now, issuer, |record| record.hint = Some(signed));
     }
 
-    /// Does what is due for the search, and for this machine's own hint.
+    /// Renews this machine's hint if necessary, and starts the dials and hint requests that are
+    /// due.
     pub(super) fn find(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.own_hint.renew() {
             let neighbours = self.table.linked().into_iter();
@@ -177,14 +196,14 @@ impl RegistryCore {
         let mut free = max_dials.saturating_sub(self.search.count_dials());
         let unknown = PeerRecord::default();
         for key in self.search.due(now) {
-            let seen = self.table.get(&key).unwrap_or(&unknown);
-            if seen.is_linked() || seen.announced().is_some() {
+            let record = self.table.get(&key).unwrap_or(&unknown);
+            if record.is_linked() || record.announced().is_some() {
                 self.search.end(key);
-            } else if seen.is_spare() {
-                self.neighbours.offer(now, key, seen);
+            } else if record.is_spare() {
+                self.neighbours.offer(now, key, record);
                 self.search.end(key);
             } else if free > 0 {
-                let addresses = self.search.take_addresses(now, &seen.entry);
+                let addresses = self.search.take_addresses(now, &record.entry);
                 if !addresses.is_empty() {
                     free -= 1;
                     self.search.dialled(key);

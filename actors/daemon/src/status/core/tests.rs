@@ -143,12 +143,13 @@ fn a_link_that_came_up_after_trust_was_withdrawn_answers_its_dial_all_the_same()
     );
 }
 
-/// Regression: each failed dial of a run cancelled the dial that would have found the peer at its new address.
+/// Regression: each failed dial of a run cancelled the dial that would have found the peer at its
+/// new address.
 #[test]
 fn a_doubt_does_not_cancel_a_dial() {
     let mut one = One::new(true);
     one.dial();
-    assert_eq!(closes(&one.input(Input::Doubt(key(1)))), []);
+    assert_eq!(closes(&one.input(Input::Unresponsive(key(1)))), []);
 }
 
 #[test]
@@ -156,7 +157,7 @@ fn a_link_that_comes_up_while_another_closes_is_reported_as_new() {
     let mut one = One::new(true);
     one.dial();
     one.mutual(FIRST);
-    let doubted = one.input(Input::Doubt(key(1)));
+    let doubted = one.input(Input::Unresponsive(key(1)));
     assert_eq!(closes(&doubted), [FIRST]);
     assert!(
         doubted.ends_with(&[
@@ -526,7 +527,7 @@ fn a_daemon_that_reaches_itself_is_not_its_own_duplicate() {
 fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_give_way() {
     let mut one = One::new(true);
     let large = statement(MAX_BYTES_TO_STRANGERS + 1);
-    one.input(Input::Bound(true));
+    one.input(Input::LimitLinks(true));
     one.input(Input::Order(TrustOrder::Own(large.clone())));
     one.dial();
     one.mutual(LinkId::Dialled(1));

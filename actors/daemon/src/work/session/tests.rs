@@ -6,25 +6,26 @@ use std::time::{Duration, Instant};
 use flotilla_execution::executor::{Judged, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_LEASES, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
-    RemoteNews, WorkMessage,
+    JudgedRun, LeaseUpdate, MAX_LEASES, MAX_UPDATE_BYTES, MAX_UPDATE_DELAY, MAX_UPDATES_PER_BATCH,
+    MAX_WANTED, RemoteEnding, RemoteLease, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
-use flotilla_messages::wire::Farewell;
+use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
 use flotilla_net::link::LinkId;
 use proptest::prelude::*;
 
 use crate::work::admission::tests::{case, key, packet, policy};
 use crate::work::session::{Effect, Input, Session};
-use crate::work::settings::Patience;
+use crate::work::settings::ClientTimeouts;
 use crate::work::sharing::{self, Sharing};
 
 const SLOTS: u16 = 2;
 /// Two slots, and a queue of eight.
 const CREDIT: u32 = 10;
 
-/// Passes an input to the only session of a machine. Returns the effects that are not between the two cores.
+/// Passes an input to the only session of a machine. Returns the effects that are not between the
+/// two cores.
 pub(in crate::work) fn handle(
     session: &mut Session,
     sharing: &mut Sharing,
@@ -80,7 +81,7 @@ fn lease(number: u64) -> RemoteLease {
 }
 
 fn assign(numbers: impl IntoIterator<Item = u64>) -> Input {
-    Input::Said(WorkMessage::Assign(
+    Input::ClientMessage(WorkMessage::Assign(
         numbers.into_iter().map(lease).collect(),
     ))
 }
@@ -120,7 +121,7 @@ fn run(effects: &[Effect]) -> Vec<u64> {
     runs.collect()
 }
 
-fn news(effects: &[Effect]) -> Vec<RemoteNews> {
+fn news(effects: &[Effect]) -> Vec<LeaseUpdate> {
     let news = effects.iter().filter_map(|effect| match effect {
         Effect::Send(WorkMessage::News(news)) => Some(news.clone()),
         _ => None,
@@ -130,8 +131,8 @@ fn news(effects: &[Effect]) -> Vec<RemoteNews> {
 
 fn ended(effects: &[Effect]) -> Vec<(u64, RemoteEnding)> {
     let ends = news(effects).into_iter().filter_map(|news| match news {
-        RemoteNews::Finished { lease, ending, .. } => Some((lease, ending)),
-        RemoteNews::Started { .. } => None,
+        LeaseUpdate::Finished { lease, ending, .. } => Some((lease, ending)),
+        LeaseUpdate::Started { .. } => None,
     });
     ends.collect()
 }
@@ -156,7 +157,7 @@ impl Bench {
     fn new() -> Self {
         let now = Instant::now();
         Self {
-            core: Session::new(now, policy(), Patience::default(), SLOTS),
+            core: Session::new(now, policy(), ClientTimeouts::default(), SLOTS),
             sharing: Sharing::new(SLOTS, true),
             now,
         }
@@ -177,7 +178,7 @@ impl Bench {
     }
 
     fn said(&mut self, message: WorkMessage) -> Vec<Effect> {
-        self.input(Input::Said(message))
+        self.input(Input::ClientMessage(message))
     }
 
     fn pass(&mut self, time: Duration) -> Vec<Effect> {
@@ -189,11 +190,8 @@ impl Bench {
     fn working() -> Self {
         let mut this = Self::new();
         let admitted = this.said(signed());
-        assert!(matches!(
-            &admitted[..],
-            [Effect::Admitted(_), Effect::Survey]
-        ));
-        assert_eq!(this.input(Input::Surveyed(Vec::new())), [Effect::Prepare]);
+        assert!(matches!(&admitted[..], [Effect::Admitted(_), Effect::Scan]));
+        assert_eq!(this.input(Input::Scanned(Vec::new())), [Effect::Prepare]);
         let ready = Effect::Send(WorkMessage::Ready { credit: CREDIT });
         assert_eq!(this.input(Input::Prepared), [ready]);
         this
@@ -210,7 +208,7 @@ fn blobs_are_wanted_until_none_is_missing() {
     let want = |digests: &[Digest]| Effect::Send(WorkMessage::Want(digests.to_vec()));
     let (first, last) = digests.split_at(MAX_WANTED);
     assert_eq!(
-        bench.input(Input::Surveyed(digests.clone())),
+        bench.input(Input::Scanned(digests.clone())),
         [want(first), want(last)]
     );
     assert_eq!(
@@ -219,11 +217,11 @@ fn blobs_are_wanted_until_none_is_missing() {
     );
     assert_eq!(bench.input(Input::Stored { left: 1 }), []);
     bench.said(WorkMessage::Pack(pack()));
-    assert_eq!(bench.input(Input::Stored { left: 0 }), [Effect::Survey]);
-    assert_eq!(bench.input(Input::Surveyed(Vec::new())), [Effect::Prepare]);
+    assert_eq!(bench.input(Input::Stored { left: 0 }), [Effect::Scan]);
+    assert_eq!(bench.input(Input::Scanned(Vec::new())), [Effect::Prepare]);
     // A blob was found damaged when it was used.
-    assert_eq!(bench.input(Input::Lacking), [Effect::Survey]);
-    assert_eq!(bench.input(Input::Surveyed(last.to_vec())), [want(last)]);
+    assert_eq!(bench.input(Input::Lacking), [Effect::Scan]);
+    assert_eq!(bench.input(Input::Scanned(last.to_vec())), [want(last)]);
 }
 
 #[test]
@@ -231,7 +229,7 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
     let mut bench = Bench::new();
     bench.said(signed());
     let blob = |number| vec![Digest([number; 32])];
-    bench.input(Input::Surveyed([1, 2, 3].map(blob).concat()));
+    bench.input(Input::Scanned([1, 2, 3].map(blob).concat()));
     let holder = policy().own;
     let ticket = Ticket::default;
     let elsewhere = |number| WorkMessage::Elsewhere {
@@ -296,10 +294,10 @@ fn a_tree_that_never_becomes_complete_is_given_up() {
     let mut bench = Bench::new();
     bench.said(signed());
     for _ in 0..1000 {
-        bench.input(Input::Surveyed(vec![Digest::from_content(b"x")]));
+        bench.input(Input::Scanned(vec![Digest::from_content(b"x")]));
         bench.said(WorkMessage::Pack(pack()));
         let effects = bench.input(Input::Stored { left: 0 });
-        if effects != [Effect::Survey] {
+        if effects != [Effect::Scan] {
             assert!(refused(&effects).contains("complete"));
             return;
         }
@@ -310,25 +308,25 @@ fn a_tree_that_never_becomes_complete_is_given_up() {
 #[test]
 fn unexpected_messages_are_refused_with_a_reason() {
     let asked = || Bench::new();
-    let surveying = || {
+    let scanning = || {
         let mut bench = Bench::new();
         bench.said(signed());
         bench
     };
     let receiving = || {
-        let mut bench = surveying();
-        bench.input(Input::Surveyed(vec![Digest::from_content(b"x")]));
+        let mut bench = scanning();
+        bench.input(Input::Scanned(vec![Digest::from_content(b"x")]));
         bench
     };
     let preparing = || {
-        let mut bench = surveying();
-        bench.input(Input::Surveyed(Vec::new()));
+        let mut bench = scanning();
+        bench.input(Input::Scanned(Vec::new()));
         bench
     };
     let states: [(&dyn Fn() -> Bench, &[usize]); 5] = [
         // The indices of the messages below that are legal in each state. Done is always legal.
         (&asked, &[0]),
-        (&surveying, &[]),
+        (&scanning, &[]),
         (&receiving, &[1]),
         (&preparing, &[]),
         (&Bench::working, &[2, 3]),
@@ -365,8 +363,8 @@ fn unexpected_messages_are_refused_with_a_reason() {
         assert_eq!(
             done,
             [
-                Effect::Close(Farewell::RunOver),
-                Effect::Over(Farewell::RunOver.to_string())
+                Effect::Close(CloseReason::RunOver),
+                Effect::Over(CloseReason::RunOver.to_string())
             ]
         );
     }
@@ -393,12 +391,12 @@ fn news_wait_a_little_for_more_and_credit_returns_sooner() {
     assert_eq!(bench.input(passed(0)), []);
     assert_eq!(
         bench.core.deadline(),
-        Some(bench.now + NEWS_WAIT - Duration::from_millis(7))
+        Some(bench.now + MAX_UPDATE_DELAY - Duration::from_millis(7))
     );
-    let told = news(&bench.pass(NEWS_WAIT));
+    let told = news(&bench.pass(MAX_UPDATE_DELAY));
     let [
-        RemoteNews::Started { lease: 0, .. },
-        RemoteNews::Finished {
+        LeaseUpdate::Started { lease: 0, .. },
+        LeaseUpdate::Finished {
             lease: 0, queued, ..
         },
     ] = &told[..]
@@ -448,9 +446,9 @@ fn a_large_output_goes_by_itself_and_an_expected_one_stays_behind() {
     };
     assert_eq!(bench.input(finished(0, Outcome::Pass, 9)), []);
     assert_eq!(bench.input(finished(1, Outcome::Pass, 8)), []);
-    let effects = bench.input(finished(2, Outcome::Fail, NEWS_BYTES));
+    let effects = bench.input(finished(2, Outcome::Fail, MAX_UPDATE_BYTES));
     assert_eq!(effects.len(), 2, "two messages");
-    assert_eq!(text(&effects), [(0, 0), (1, 8), (2, NEWS_BYTES)]);
+    assert_eq!(text(&effects), [(0, 0), (1, 8), (2, MAX_UPDATE_BYTES)]);
     let done = bench.core.done();
     assert_eq!((done.ran, done.unexpected, done.others), (3, 1, 0));
 }
@@ -481,7 +479,7 @@ fn withdrawn_leases_that_wait_are_answered_at_once_and_others_by_the_pool() {
         ending: LeaseResult::Withdrawn,
     });
     assert_eq!(run(&effects), [2]);
-    let told = ended(&bench.pass(NEWS_WAIT));
+    let told = ended(&bench.pass(MAX_UPDATE_DELAY));
     assert_eq!(
         told,
         [(1, RemoteEnding::Withdrawn), (0, RemoteEnding::Withdrawn)]
@@ -513,9 +511,9 @@ fn an_unconfined_case_fails_without_being_run() {
 
 #[test]
 fn an_idle_client_times_out() {
-    let patience = Patience::default();
+    let timeouts = ClientTimeouts::default();
     let mut bench = Bench::new();
-    assert_eq!(bench.pass(patience.packet - Duration::from_millis(1)), []);
+    assert_eq!(bench.pass(timeouts.packet - Duration::from_millis(1)), []);
     assert!(refused(&bench.pass(Duration::from_millis(1))).contains("packet"));
     let mut bench = Bench::new();
     bench.said(signed());
@@ -524,19 +522,19 @@ fn an_idle_client_times_out() {
         None,
         "it is this machine that has to do something"
     );
-    bench.input(Input::Surveyed(vec![Digest::from_content(b"x")]));
-    assert!(refused(&bench.pass(patience.pack)).contains("blobs"));
+    bench.input(Input::Scanned(vec![Digest::from_content(b"x")]));
+    assert!(refused(&bench.pass(timeouts.pack)).contains("blobs"));
     let mut bench = Bench::working();
-    assert_eq!(bench.pass(10 * patience.idle), [], "nobody else waits");
+    assert_eq!(bench.pass(10 * timeouts.idle), [], "nobody else waits");
     bench.input(Input::Others(true));
     bench.input(assign([1]));
-    assert_eq!(bench.pass(10 * patience.idle), [], "it has a lease");
+    assert_eq!(bench.pass(10 * timeouts.idle), [], "it has a lease");
     bench.input(passed(1));
-    bench.pass(NEWS_WAIT);
+    bench.pass(MAX_UPDATE_DELAY);
     // Regression: it was refused, and so had no peer left when its other one was lost.
     let reason = "nothing was assigned while others waited";
     assert_eq!(
-        bench.pass(patience.idle),
+        bench.pass(timeouts.idle),
         [Effect::Close(reason.into()), Effect::Over(reason.into())]
     );
 }
@@ -565,7 +563,7 @@ fn pending_results_are_sent_before_a_refusal() {
 }
 
 fn reclaimed(lease: u64) -> Input {
-    Input::SelectionSnapshot {
+    Input::Reclaimed {
         lease,
         case: Box::new(case("a")),
     }
@@ -629,7 +627,7 @@ enum Step {
     Withdraw(Vec<usize>),
     Done,
     Foreign,
-    Surveyed(bool),
+    Scanned(bool),
     Stored(bool),
     Prepared,
     Lacking,
@@ -638,7 +636,7 @@ enum Step {
     Claimed(u16),
     Others(bool),
     Drain(bool),
-    SelectionSnapshot(usize),
+    Reclaimed(usize),
     Time(u64),
     /// The pool reports a lease that it was not given.
     Invented(u64),
@@ -652,7 +650,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(Step::Done),
         90 => (1..6_u64, prop::bool::weighted(0.01)).prop_map(|(count, beyond)| Step::Assign(count, beyond)),
         40 => prop::collection::vec(0..CREDIT as usize, 1..4).prop_map(Step::Withdraw),
-        20 => any::<bool>().prop_map(Step::Surveyed),
+        20 => any::<bool>().prop_map(Step::Scanned),
         20 => any::<bool>().prop_map(Step::Stored),
         20 => Just(Step::Prepared),
         10 => Just(Step::Lacking),
@@ -661,7 +659,7 @@ fn step() -> impl Strategy<Value = Step> {
         30 => (0..4_u16).prop_map(Step::Claimed),
         20 => any::<bool>().prop_map(Step::Others),
         10 => prop::bool::weighted(0.2).prop_map(Step::Drain),
-        20 => (0..9_usize).prop_map(Step::SelectionSnapshot),
+        20 => (0..9_usize).prop_map(Step::Reclaimed),
         60 => (0..90_u64).prop_map(Step::Time),
         20 => (0..200_u64).prop_map(Step::Invented),
     ]
@@ -694,13 +692,13 @@ impl Witness {
                     prop_assert!(leases.iter().all(|lease| self.out.contains(lease)));
                 }
                 Effect::Send(WorkMessage::News(news)) => {
-                    prop_assert!((1..=MAX_NEWS).contains(&news.len()));
+                    prop_assert!((1..=MAX_UPDATES_PER_BATCH).contains(&news.len()));
                     for news in news {
                         match news {
-                            RemoteNews::Started { lease, .. } => {
+                            LeaseUpdate::Started { lease, .. } => {
                                 prop_assert!(self.out.contains(lease));
                             }
-                            RemoteNews::Finished { lease, .. } => {
+                            LeaseUpdate::Finished { lease, .. } => {
                                 prop_assert!(
                                     self.out.remove(lease),
                                     "a result for what is not leased"
@@ -725,7 +723,7 @@ impl Witness {
 
 fn ending(how: u8) -> LeaseResult {
     match how {
-        0 => judged(Outcome::Fail, NEWS_BYTES / 2),
+        0 => judged(Outcome::Fail, MAX_UPDATE_BYTES / 2),
         1 => LeaseResult::ExecutorError {
             reason: "no".into(),
         },
@@ -762,8 +760,8 @@ proptest! {
                 }
                 Step::Done => bench.said(WorkMessage::Done),
                 Step::Foreign => bench.said(WorkMessage::Ready { credit: 3 }),
-                Step::Surveyed(all) => {
-                    bench.input(Input::Surveyed(if all { vec![] } else { vec![Digest::from_content(b"x")] }))
+                Step::Scanned(all) => {
+                    bench.input(Input::Scanned(if all { vec![] } else { vec![Digest::from_content(b"x")] }))
                 }
                 Step::Stored(all) => bench.input(Input::Stored { left: usize::from(!all) }),
                 Step::Prepared => bench.input(Input::Prepared),
@@ -785,7 +783,7 @@ proptest! {
                 Step::Claimed(claimed) => bench.claim(claimed),
                 Step::Others(others) => bench.input(Input::Others(others)),
                 Step::Drain(on) => bench.input(Input::Drain(on)),
-                Step::SelectionSnapshot(at) => match running.get(at).filter(|lease| !witness.pool[lease]) {
+                Step::Reclaimed(at) => match running.get(at).filter(|lease| !witness.pool[lease]) {
                     Some(lease) => {
                         witness.pool.remove(lease);
                         bench.input(reclaimed(*lease))
@@ -811,7 +809,7 @@ proptest! {
                 let effects = bench.input(passed(lease));
                 witness.see(&effects)?;
             }
-            let effects = bench.pass(NEWS_WAIT);
+            let effects = bench.pass(MAX_UPDATE_DELAY);
             witness.see(&effects)?;
             if !witness.over {
                 prop_assert!(witness.out.is_empty(), "not answered: {:?}", witness.out);

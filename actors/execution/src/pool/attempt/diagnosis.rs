@@ -1,4 +1,5 @@
-//! Further runs after a test has its outcome: the smoke test of its engine, the baseline, and a debugger for stacks.
+//! Follow-up runs once a test's outcome is known: smoke-testing its engine, comparing with the
+//! baseline, and collecting stacks in a debugger.
 
 use std::error::Error;
 
@@ -14,12 +15,13 @@ use crate::pool::evidence::{RunEvidence, expected_output};
 use crate::pool::launch::TestLaunch;
 use crate::pool::scratch_dir::ScratchError;
 
-/// The signals with which a program crashes. Others come from outside, so a stack would say nothing.
+/// The signals that indicate a crash. Other signals come from outside the process, so a stack trace
+/// would not help.
 const CRASH_SIGNALS: [&str; 7] = [
     "SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE", "SIGTRAP", "SIGABRT", "SIGSYS",
 ];
 
-/// Runs the test of an attempt again, under the conditions of its first run.
+/// Reruns an attempt's test under the same conditions as its first run.
 pub(super) struct Diagnoser<'r, 'a> {
     attempt: &'r mut Attempt<'a>,
     /// Whether the first run had a network namespace.
@@ -31,8 +33,8 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
         Self { attempt, isolated }
     }
 
-    /// Runs the trials of a test's engine, if they are due, with the test's own `launch` and `limits`. If one fails, the
-    /// outcome says nothing about the test: the result is false, and the run ends.
+    /// Runs any pending smoke tests of the test's engine, using the test's `launch` and `limits`.
+    /// Returns false if one fails: the test's outcome is then meaningless, and the run stops.
     pub(super) fn confirm_engine(
         &mut self,
         case: &TestCase,
@@ -66,14 +68,15 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
             cap: SETUP_OUTPUT,
             ..limits
         };
-        // With --no-capture, the error of a trial would seem to be the test's.
+        // With --no-capture, a smoke test's error would appear to come from the test.
         attempt.worker.set_viewed(false);
         let ran = attempt.run_process(smoke_test, None, launch, limits);
         attempt.worker.set_viewed(true);
         Ok(ran?.map(|(output, _)| output))
     }
 
-    /// Runs a test that has passed on the baseline as well, if there is one and that is due.
+    /// Runs a passing test on the baseline too, unless the baseline has already been shown to pass
+    /// a test.
     pub(super) fn try_baseline(&mut self, case: &TestCase) {
         let setup = self.attempt.setup();
         let budget = &self.attempt.control.baseline_checks;
@@ -81,12 +84,12 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
             && let Some(baseline_check) =
                 baseline::try_on(baseline, budget, setup.launcher.root(), case, self)
         {
-            (self.attempt.baseline_tried)(baseline_check);
+            (self.attempt.on_baseline_check)(baseline_check);
         }
     }
 
-    /// Adds the comparison with the baseline and the stacks to the output of an unexpected failure. `stacks` are those
-    /// of a hang.
+    /// Adds the baseline comparison and stack traces to the output of an unexpected failure.
+    /// `stacks` holds the traces already captured if the test hung.
     pub(super) fn explain_failure(
         &mut self,
         evidence: &RunEvidence<'_>,
@@ -104,10 +107,10 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
             can_be_tolerated =
                 baseline.tolerates_failures && comparison == Some(Comparison::AlreadyFailing);
         }
-        // A failure that will be excused must not use up the stacks of the new ones.
+        // Don't spend the stack budget on a failure that will be tolerated; new failures need it.
         if stacks.is_none()
             && !can_be_tolerated
-            && flotilla_judge::is_unmeant_end(&case.judge, judgement.outcome)
+            && flotilla_judge::is_unintended_signal(&case.judge, judgement.outcome)
             && can_debug(case, output)
             && self.attempt.control.stacks.claim()
         {
@@ -119,7 +122,7 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
         });
     }
 
-    /// Runs a test that has crashed once more, in a debugger.
+    /// Reruns a crashed test in a debugger.
     fn debug_crash(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
         let signal = crash.exit.signal_name()?;
         self.rerun_in_debugger(case, signal)
@@ -129,17 +132,18 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
 
     fn rerun_in_debugger(&mut self, case: &TestCase, signal: &str) -> Result<Stacks, ScratchError> {
         let process = self.prepare_again(case)?;
-        let script = self.attempt.scratch_dir.own_file("debugger")?;
+        let script = self.attempt.scratch_dir.slot_file("debugger")?;
         Ok(self
             .attempt
             .collector(&process)
             .rerun_crash(signal, &script))
     }
 
-    /// Prepares another process of the test. What the last one has left, such as files and ports, must not affect it.
+    /// Prepares another process for the test, first cleaning up what the previous one left behind,
+    /// such as files and bound ports.
     fn prepare_again(&mut self, case: &TestCase) -> Result<TestLaunch<'a>, ScratchError> {
         self.attempt.scratch_dir.clear();
-        self.attempt.scratch_dir.for_test()?;
+        self.attempt.scratch_dir.dir_for_test()?;
         self.attempt.end_orphans();
         self.attempt.prepare(case, self.isolated)
     }
@@ -182,7 +186,8 @@ impl Rerun for Diagnoser<'_, '_> {
     }
 
     fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
-        // These stacks decide a verdict, so they do not depend on how many other tests have crashed before.
+        // These stacks affect the verdict, so they bypass the budget: the verdict must not depend
+        // on how many other tests crashed earlier.
         if self.attempt.setup().exec.stacks == 0 || !can_debug(case, crash) {
             return None;
         }
@@ -190,10 +195,10 @@ impl Rerun for Diagnoser<'_, '_> {
     }
 }
 
-/// Whether the output is that of a crash of which a debugger could say more.
+/// Whether the output shows a crash for which a debugger could add information.
 fn can_debug(case: &TestCase, output: &Output) -> bool {
     let signal = output.exit.signal_name().unwrap_or_default();
-    // The debugger has no terminal to give to a test that needs one.
+    // The debugger cannot provide a terminal to a test that needs one.
     let process = case.process.as_ref();
     let needs_terminal = process.is_some_and(|process| process.streams == Streams::Terminal);
     CRASH_SIGNALS.contains(&signal)

@@ -16,17 +16,18 @@ use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::scratch_dir::ScratchDir;
-use super::services::{self, ServicePlace};
+use super::services::{self, ServiceContext};
 use crate::executor::{BaselineCheck, Failed, LeaseId, LeaseResult};
 
-/// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
+/// The grace period between SIGTERM and SIGKILL for a setup command that times out.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
-/// Number of bytes that are kept of each stream of a setup command or a trial.
+/// The maximum bytes captured per stream from a setup command or smoke test.
 const SETUP_OUTPUT: usize = 64 << 10;
-/// The most bytes of subtests that a client gets. A frame has room for these beside both streams.
+/// The maximum size in bytes of the subtest results sent to a client. Results of this size fit in
+/// one frame together with both output streams.
 const MAX_SENT_SUBTESTS: usize = 3 << 19;
 
-/// One attempt at a test, on the thread of its slot.
+/// One attempt at a test, running on its slot's thread.
 pub(super) struct Attempt<'a> {
     pub(super) control: &'a Control,
     pub(super) lease: LeaseId,
@@ -34,31 +35,34 @@ pub(super) struct Attempt<'a> {
     pub(super) worker: &'a mut Worker,
     pub(super) scratch_dir: &'a mut ScratchDir,
     pub(super) regexes: &'a RegexCache,
-    /// Gets the lock of a serial test, which must outlive the attempt and the test's orphans.
+    /// Receives the lock of a serial test, which must outlive the attempt and the test's orphans.
     pub(super) serial_lock: &'a mut Option<SerialLock>,
-    /// Is called once, just before the first process of the test starts.
+    /// Called once, just before the test's first process starts.
     pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
-    /// Is called if the test passes and is then run on the baseline as well.
-    pub(super) baseline_tried: &'a dyn Fn(BaselineCheck),
-    /// Why the results of a warm engine are doubtful. The next result of the slot takes this along.
-    pub(super) warm_doubt: &'a mut Option<String>,
+    /// Called if the test passes and is then also run on the baseline.
+    pub(super) on_baseline_check: &'a dyn Fn(BaselineCheck),
+    /// Why earlier warm results are unreliable, if they are. Attached to the slot's next result.
+    pub(super) warm_warning: &'a mut Option<String>,
 }
 
 impl<'a> Attempt<'a> {
     /// Runs the test and judges it. `alone` is [`Lease::alone`](crate::executor::Lease::alone).
     pub(super) fn run(mut self, case: TestCase, alone: bool) -> LeaseResult {
         let setup = self.setup();
-        let needs_network = case.process.as_ref().is_some_and(|it| it.needs_network);
-        // A network namespace would have no service.
+        let needs_network = case
+            .process
+            .as_ref()
+            .is_some_and(|process| process.needs_network);
+        // A service would be unreachable from a private network namespace.
         let shares_network = alone || needs_network || case.service.is_some();
         let isolated = case.serial && setup.isolates_serial && !shares_network;
 
-        // The tests of other runs on this machine may be in the way. The daemon knows about HEAVY
-        // tests and groups, and the lock keeps serial tests apart even without a daemon.
+        // Tests from other runs on this machine may conflict with this one. The daemon coordinates
+        // HEAVY tests and groups, and the lock keeps serial tests apart even without a daemon.
         let permits = setup.permits.as_ref();
         let permit = permits.and_then(|permits| permits.claim(&case, isolated));
         while let Some(permit) = &permit
-            && !permit.wait(Permits::LOOK)
+            && !permit.wait(Permits::POLL_INTERVAL)
         {
             if self.switch.is_raised() {
                 return LeaseResult::Withdrawn;
@@ -79,7 +83,9 @@ impl<'a> Attempt<'a> {
             {
                 Some(Ok(())) => {}
                 None => return LeaseResult::Withdrawn,
-                Some(Err(error)) if error.is_shortage => return self.unable(error.to_string()),
+                Some(Err(error)) if error.is_shortage => {
+                    return self.executor_error(error.to_string());
+                }
                 // Another machine may have what the command needs.
                 Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
             }
@@ -88,17 +94,19 @@ impl<'a> Attempt<'a> {
             Some(service) => self.run_with_service(case, &service),
             None => self.run_prepared(case, isolated),
         };
-        if setup.client.is_some() && has_too_many_subtests(&result) {
-            return self.unable("the results of its subtests are too large to be sent".into());
+        if setup.client.is_some() && subtests_exceed_frame(&result) {
+            return self
+                .executor_error("the results of its subtests are too large to be sent".into());
         }
         result
     }
 
-    /// Runs a test beside its service. Its result counts only if the service has lived to its end.
+    /// Runs a test that needs a service. The result is only accepted if the service is still alive
+    /// afterwards.
     fn run_with_service(&mut self, case: TestCase, service: &Service) -> LeaseResult {
         let setup = self.setup();
         let services = &self.control.services;
-        let place = || ServicePlace {
+        let place = || ServiceContext {
             launcher: setup.launcher.clone(),
             builtin: setup.builtin.clone(),
             marker: setup.run.value(services::LEASE),
@@ -106,25 +114,26 @@ impl<'a> Attempt<'a> {
         };
         let access = match services.access(service, place, self.switch) {
             Some(Ok(access)) => access,
-            Some(Err(error)) => return self.unable(error.to_string()),
+            Some(Err(error)) => return self.executor_error(error.to_string()),
             None => return LeaseResult::Withdrawn,
         };
-        let mut result = self.run_prepared(access.told_case(&case), false);
+        let mut result = self.run_prepared(access.fill_case(&case), false);
         if let LeaseResult::Judged(judged) = &mut result {
             if let Err(error) = services.check(service) {
-                return self.unable(error.to_string());
+                return self.executor_error(error.to_string());
             }
-            // Otherwise the ports would make it another test in each run.
+            // Restore the original case, or the port numbers would make it look like a different
+            // test in each run.
             judged.case = case;
         }
         result
     }
 
-    /// Runs a test for which this machine is ready, and tries the baseline on it if that is due.
+    /// Runs a test whose prerequisites are met, followed by a baseline check if one is due.
     fn run_prepared(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
         let mut result = self.run_warm_or_cold(case, isolated);
         if let LeaseResult::Judged(judged) = &mut result {
-            self.report_ends_of_engines(judged);
+            self.attach_warm_warning(judged);
             if judged.run.judgement.outcome == Outcome::Pass {
                 Diagnoser::new(self, isolated).try_baseline(&judged.case);
             }
@@ -132,7 +141,7 @@ impl<'a> Attempt<'a> {
         result
     }
 
-    /// Runs the test in a process of its own. `isolated`: the process gets a network namespace.
+    /// Runs the test in a new process, with a private network namespace if `isolated` is set.
     fn run_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
         let control = self.control;
         let setup = self.setup();
@@ -142,7 +151,7 @@ impl<'a> Attempt<'a> {
         let (expected, unreadable) = match expected_output(&case, root, setup.exec.writes_expected)
         {
             Ok(expected) => (expected, None),
-            Err(error) if error.is_shortage() => return self.unable(error.to_string()),
+            Err(error) if error.is_shortage() => return self.executor_error(error.to_string()),
             Err(error) => (None, Some(self.for_client(error.to_string()))),
         };
         let process = match self.prepare(&case, isolated) {
@@ -150,7 +159,7 @@ impl<'a> Attempt<'a> {
             Err(error) => {
                 let reason = format!("cannot assemble the test: {error}");
                 if error.is_machines_fault() {
-                    return self.unable(reason);
+                    return self.executor_error(reason);
                 }
                 return self.cannot_run(case, reason, false);
             }
@@ -167,7 +176,7 @@ impl<'a> Attempt<'a> {
         let (mut output, mut judgement) = match process::checked(&process, ran) {
             Ok(Some(ran)) => ran,
             Ok(None) => return LeaseResult::Withdrawn,
-            Err(error) if error.is_shortage() => return self.unable(error.to_string()),
+            Err(error) if error.is_shortage() => return self.executor_error(error.to_string()),
             Err(error) => {
                 return self.cannot_run(case, error.to_string(), error.is_machines_fault(root));
             }
@@ -184,20 +193,25 @@ impl<'a> Attempt<'a> {
             return LeaseResult::Withdrawn;
         }
         if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
-            diagnoser.explain_failure(&evidence, &mut output, &judgement, collector.of_hang.take());
+            diagnoser.explain_failure(
+                &evidence,
+                &mut output,
+                &judgement,
+                collector.hang_stacks.take(),
+            );
         }
         let run = evidence.complete(output, judgement);
         LeaseResult::from_run(case, run, unreadable)
     }
 
-    /// Ends the processes of this lease that have outlived their parents.
+    /// Kills this lease's orphaned processes.
     fn end_orphans(&self) {
         if let Some(orphans) = &self.setup().orphans {
             orphans.test_ended(self.lease, &|other| other == self.lease);
         }
     }
 
-    /// Runs a setup command; `None` if it was stopped.
+    /// Runs a setup command. Returns `None` if it was stopped.
     fn run_setup(&mut self, command: &SetupCommand) -> Option<Result<(), SetupError>> {
         let setup = self.setup();
         let argv = command.argv(setup.launcher.root(), &setup.builtin);
@@ -212,7 +226,7 @@ impl<'a> Attempt<'a> {
         let ended = self
             .worker
             .run_plain(&setup.launcher, launch, limits, self.switch);
-        // The test has the same lease, and would be blamed for what the command leaves behind.
+        // The test shares this lease, so it would be blamed for the command's leftover processes.
         self.end_orphans();
         let error = match ended {
             Ok(Ended { stopped: true, .. }) => return None,
@@ -229,23 +243,25 @@ impl<'a> Attempt<'a> {
         Some(Err(error))
     }
 
-    /// Returns the result of a test that cannot run. If it `may_run_elsewhere`, because this machine lacks a program, and
-    /// the test is a client's, the client tries another machine.
+    /// Returns the result of a test that cannot run. If the test came from a client and
+    /// `may_run_elsewhere` is set (for example, because this machine lacks a program), this is an
+    /// executor error, so that the client tries another machine.
     fn cannot_run(&self, case: TestCase, reason: String, may_run_elsewhere: bool) -> LeaseResult {
         if may_run_elsewhere && self.setup().client.is_some() {
-            return self.unable(reason);
+            return self.executor_error(reason);
         }
         LeaseResult::Failed(Box::new(Failed::new(case, self.for_client(reason))))
     }
 
-    /// Returns the result of a test that a fault of this machine keeps from running. That is no verdict.
-    fn unable(&self, reason: String) -> LeaseResult {
+    /// Returns an executor error: a problem with this machine prevents the test from running, so
+    /// there is no verdict.
+    fn executor_error(&self, reason: String) -> LeaseResult {
         LeaseResult::ExecutorError {
             reason: self.for_client(reason),
         }
     }
 
-    /// Replaces the paths of this machine in a text, which a client must not see.
+    /// Rewrites this machine's paths in `text`, since a client must not see them.
     fn for_client(&self, text: String) -> String {
         match &self.setup().client {
             Some(client) => client.rewrite_text(text),
@@ -253,7 +269,7 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Returns the evidence of a test that has neither an expected file nor a made one.
+    /// Returns the evidence for a test with no expected file and no generated file.
     fn evidence<'c>(&self, case: &'c TestCase) -> RunEvidence<'c>
     where
         'a: 'c,
@@ -280,8 +296,8 @@ impl<'a> Attempt<'a> {
     }
 }
 
-/// Whether a result would not fit into a frame to the client.
-fn has_too_many_subtests(result: &LeaseResult) -> bool {
+/// Whether a result's subtests are too large to fit in a frame to the client.
+fn subtests_exceed_frame(result: &LeaseResult) -> bool {
     let LeaseResult::Judged(judged) = result else {
         return false;
     };

@@ -1,4 +1,4 @@
-//! Starts one process of a test, and has its output judged.
+//! Spawns one process for a test and judges its output.
 
 use std::cell::Cell;
 use std::ffi::OsString;
@@ -12,26 +12,27 @@ use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongReader, Proce
 use super::Attempt;
 use crate::pool::client_paths::Rewriter;
 use crate::pool::control::Setup;
-use crate::pool::launch::{Site, TestLaunch};
+use crate::pool::launch::{LaunchSite, TestLaunch};
 use crate::pool::persistent::{FORKS_PER_SERVER, SlotProcess, can_fork};
 use crate::pool::scratch_dir::ScratchError;
 use crate::pool::stacks::StackCollector;
 
-/// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
+/// The minimum output cap, in bytes, for a judge that needs the whole output. Applies until the
+/// verdict is known.
 const WHOLE_OUTPUT: usize = 16 << 20;
 
 /// An output with its judgement; `None` if the test was stopped.
 type Ran = Option<(Output, Judgement)>;
 
 impl<'a> Attempt<'a> {
-    /// Prepares a process of a test. `isolated`: it gets a network namespace.
+    /// Prepares a process for a test, with a private network namespace if `isolated` is set.
     pub(super) fn prepare(
         &mut self,
         case: &TestCase,
         isolated: bool,
     ) -> Result<TestLaunch<'a>, ScratchError> {
         let setup = self.setup();
-        let site = Site {
+        let site = LaunchSite {
             launcher: &setup.launcher,
             builtin: &setup.builtin,
             lease: self.lease,
@@ -50,19 +51,19 @@ impl<'a> Attempt<'a> {
         process.limits(case.timeout, case.term_grace, cap)
     }
 
-    /// Returns what takes the stacks of a process.
+    /// Returns the stack collector for a process.
     pub(super) fn collector<'l>(&self, process: &'l TestLaunch<'a>) -> StackCollector<'l> {
         StackCollector {
             budget: &self.control.stacks,
             launcher: &self.setup().launcher,
             launch: process.launch(),
             switch: self.switch,
-            of_hang: Cell::default(),
+            hang_stacks: Cell::default(),
         }
     }
 
-    /// Runs a command until it is judged: in a fork of the built-in shell if that is possible, or
-    /// else in a new process.
+    /// Runs a command until the judge reaches a verdict. Uses the built-in shell's fork server if
+    /// possible, and a new process otherwise.
     pub(super) fn run_process(
         &mut self,
         case: &TestCase,
@@ -76,7 +77,7 @@ impl<'a> Attempt<'a> {
             let server_argv: Vec<OsString> = [&setup.builtin[..], &[FORK_SERVER.into()]].concat();
             let server_launch = Launch {
                 argv: &server_argv,
-                // The server runs many tests, so it gets no variable that names one.
+                // The server runs many tests, so omit the variables that identify a single test.
                 env: &case.env,
                 ..launch
             };
@@ -98,9 +99,9 @@ impl<'a> Attempt<'a> {
                 until_judged(setup, regexes, case, expected, limits, once)
             };
             let servers = &self.control.servers;
-            let fits = |kept: &SlotProcess| kept.process.fits(server_launch, FORKS_PER_SERVER);
-            let kept = servers.take(slot).filter(fits);
-            let forked = servers.with(slot, kept, &setup.launcher, server_launch, in_forks);
+            let fits = |server: &SlotProcess| server.process.fits(server_launch, FORKS_PER_SERVER);
+            let existing = servers.take(slot).filter(fits);
+            let forked = servers.with(slot, existing, &setup.launcher, server_launch, in_forks);
             if let Some(Ok(ran)) = forked {
                 return Ok(ran);
             }
@@ -122,7 +123,7 @@ impl<'a> Attempt<'a> {
     }
 }
 
-/// Turns the result of a process into an error if it is not the test's own.
+/// Turns a process's result into an error if it reflects a launch problem rather than the test.
 pub(super) fn checked(
     process: &TestLaunch<'_>,
     ran: Result<Ran, ProcessError>,
@@ -133,8 +134,9 @@ pub(super) fn checked(
     ran
 }
 
-/// Calls `once` until the judge has decided, with one time limit for all runs: the tests of
-/// predictable builds run several times. Returns the last output, with the time and memory of all.
+/// Calls `once` until the judge reaches a verdict (tests on predictable builds run several times).
+/// All runs share one timeout. Returns the last output, with the total duration and peak memory of
+/// all runs.
 pub(super) fn until_judged<E>(
     setup: &Setup,
     regexes: &RegexCache,
@@ -152,7 +154,7 @@ pub(super) fn until_judged<E>(
             timeout: limits.timeout.saturating_sub(spent),
             ..limits
         };
-        // An output that is longer than the cap is not kept whole, so the judge reads it as it comes.
+        // Output that exceeds the cap is truncated, so stream it to the judge as it arrives.
         let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));
         let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
         let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));

@@ -1,15 +1,16 @@
-//! Runs a test in a [warm engine](flotilla_messages::warm), and decides whether that result counts.
+//! Runs a test in a [warm engine](flotilla_messages::warm), and decides whether to accept the
+//! result.
 //!
-//! Earlier tests may have left their traces in the engine. So a warm result counts only if it is a pass or a plain
-//! failure that was expected. Every other test runs again in a process of its own, and so does a sample of the rest. If the
-//! two runs disagree, the warm one is kept as evidence.
+//! Earlier tests may have left state behind in the engine, so a warm result is only accepted if it
+//! is a pass or a plain known failure. Every other test is rerun cold (in a new process), as is a
+//! sample of the accepted ones. If the two runs disagree, the warm run is kept as evidence.
 
 use std::io;
 use std::time::Duration;
 
 use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::warm::{WarmError, describe_end, end_problem};
+use flotilla_messages::warm::{WarmError, describe_end, exit_problem};
 use flotilla_messages::{Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
 use flotilla_os::process::{Ended, Launch, Limits, LongReader, PersistentProcess};
 
@@ -18,23 +19,23 @@ use super::process::until_judged;
 use crate::executor::{Judged, LeaseResult};
 use crate::pool::persistent::SlotProcess;
 
-/// A test that takes longer in a warm engine runs again in its own process. With the test's own timeout, a hang would
-/// cost that time twice.
+/// A test that exceeds these limits in a warm engine is rerun cold. Using the test's full timeout
+/// here would make a hang cost that time twice.
 const LIMITS: Limits = Limits {
     timeout: Duration::from_secs(10),
     grace: None,
     abort: false,
     cap: 64 << 10,
 };
-/// If no test comes for so long, the run may have no more for this machine.
-const LAST_TEST_PATIENCE: Duration = Duration::from_millis(200);
-/// A test has hung in a warm engine if it needs at most this fraction of the timeout when it runs cold. Otherwise it may just
-/// be slow.
+/// How long to wait for another lease before assuming that this machine may have run its last test.
+const NEXT_LEASE_TIMEOUT: Duration = Duration::from_millis(200);
+/// A warm timeout is treated as a hang if the cold run is at least this many times faster.
+/// Otherwise the test may just be slow.
 const HANG_FACTOR: u32 = 4;
-/// The most tests that the report about an engine lists.
+/// The maximum number of tests listed in a report about an engine.
 const MAX_LISTED: usize = 20;
 
-/// Describes the tests that an engine has run, with the last ones on lines of their own.
+/// Summarises the tests that an engine has run, listing the most recent ones one per line.
 fn describe_tests(tests: &[Recipe]) -> String {
     let mut files: Vec<&str> = tests.iter().filter_map(Recipe::test_file).collect();
     files.dedup();
@@ -48,24 +49,27 @@ fn describe_tests(tests: &[Recipe]) -> String {
     }
 }
 
-/// Returns why a run has failed, without the paths and addresses that differ between two processes.
+/// Returns why a run failed, without the paths and addresses that vary between processes.
 fn cause(run: &JudgedRun) -> Option<String> {
     let why = run.judgement.why.as_deref()?;
     Some(Reason::parse(why).cause())
 }
 
-/// How a test has ended in a warm engine.
+/// The result of running a test in a warm engine.
 enum WarmResult {
-    /// The engine has answered, or has exceeded the timeout.
+    /// The engine responded or timed out.
     Judged(JudgedRun),
-    /// The test has failed without an error message. That does not prove even a known failure.
+    /// The test failed without an error message, which is not enough to confirm even a known
+    /// failure.
     Unexplained(JudgedRun),
-    /// The engine has crashed or exited. An earlier test may be the cause, so this is not a result of the test yet.
+    /// The engine crashed or exited. An earlier test may be the cause, so this is not yet a result
+    /// for this test.
     EngineFailed { run: JudgedRun, tests: String },
 }
 
 impl Attempt<'_> {
-    /// Runs the test in a warm engine if it may, and in a process of its own if that does not settle it.
+    /// Runs the test in a warm engine if it is eligible, and falls back to a cold run if that is
+    /// inconclusive.
     pub(super) fn run_warm_or_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
         let Some(warm) = self.warm_run(&case) else {
             return self.run_cold(case, isolated);
@@ -82,12 +86,12 @@ impl Attempt<'_> {
                 self.compare_with_cold(case, isolated, run)
             }
             Some(WarmResult::EngineFailed { run, tests }) => {
-                self.explain_by_cold(case, isolated, run, &tests)
+                self.diagnose_engine_failure(case, isolated, run, &tests)
             }
         }
     }
 
-    /// Runs a test cold that has a warm result, and keeps that result if they disagree.
+    /// Reruns a test cold, and attaches its warm result as evidence if the two disagree.
     fn compare_with_cold(
         &mut self,
         case: TestCase,
@@ -109,17 +113,20 @@ impl Attempt<'_> {
         }
         let name = &cold.case.name;
         if was_expected {
-            self.distrust_engines(format!("{name} ended as expected only in a warm engine"));
+            self.distrust_engines(format!(
+                "{name} gave the expected result only in a warm engine"
+            ));
         } else if warm.judgement.outcome == Outcome::Pass {
-            // The engine hides a known failure, so it may hide new ones.
+            // The warm engine hid a known failure, so it may also hide new ones.
             self.distrust_engines(format!("{name} passed only in a warm engine"));
         }
         cold.run.warm_attempt = Some(Box::new(warm));
         result
     }
 
-    /// Runs the test cold at which a warm engine has failed. Unless it fails in the same way there, the engine is at fault.
-    fn explain_by_cold(
+    /// Reruns a test in a new process after a warm engine failed while running it. The engine is
+    /// blamed unless the test fails in the same way again.
+    fn diagnose_engine_failure(
         &mut self,
         case: TestCase,
         isolated: bool,
@@ -139,7 +146,7 @@ impl Attempt<'_> {
         }
         let how = match (warm.judgement.outcome, &warm.judgement.why) {
             (Outcome::Crash, Some(why)) => format!("crashed ({why})"),
-            _ => format!("ended with {}", warm.output.exit),
+            _ => warm.output.exit.verb_phrase(),
         };
         self.distrust_engines(format!(
             "a warm engine {how} at {}, and that test alone does not explain it\n{tests}\n{}",
@@ -147,47 +154,50 @@ impl Attempt<'_> {
             describe_end(&warm.output)
         ));
         match result {
-            // Only a result can carry the report.
+            // The warning about the engine can only be delivered with a result, so fall back to the
+            // warm run's result.
             LeaseResult::Withdrawn => LeaseResult::Judged(Box::new(Judged::new(case, warm))),
             result => result,
         }
     }
 
-    /// Adds to a result what has made a warm engine doubtful. If this test may be the last one, the idle engines end
-    /// first: afterwards, no result could tell of their crashes.
-    pub(super) fn report_ends_of_engines(&mut self, judged: &mut Judged) {
+    /// Attaches any pending warning about unreliable warm results to `judged`. If this may be the
+    /// last test, shuts down the idle engines first, because there would be no later result with
+    /// which to report a crash on exit.
+    pub(super) fn attach_warm_warning(&mut self, judged: &mut Judged) {
         let control = self.control;
-        if control.engines.has_idle() && !control.await_lease(LAST_TEST_PATIENCE) {
+        if control.engines.has_idle() && !control.await_lease(NEXT_LEASE_TIMEOUT) {
             while let Some(engine) = control.engines.take_idle() {
                 self.retire(engine, &judged.case);
             }
         }
-        if let Some(doubt) = self.warm_doubt.take() {
-            judged.run.output.diagnosis_mut().warm_doubt = Some(doubt);
+        if let Some(warning) = self.warm_warning.take() {
+            judged.run.output.diagnosis_mut().warm_doubt = Some(warning);
         }
     }
 
-    /// Returns how a test runs in a warm engine, if it may here.
+    /// Returns the test's warm configuration, if it may run warm on this machine.
     fn warm_run<'c>(&self, case: &'c TestCase) -> Option<&'c WarmRun> {
         let expectation = &case.expectation;
-        let may_cost_engine =
+        let may_kill_engine =
             expectation.allows(Outcome::Crash) || expectation.allows(Outcome::Timeout);
         let is_viewed = self.setup().viewer.is_some();
-        if may_cost_engine || is_viewed || !self.control.engines.are_used() {
+        if may_kill_engine || is_viewed || !self.control.engines.is_enabled() {
             return None;
         }
         case.warm.as_deref()
     }
 
-    /// Runs a test in a warm engine. Returns `None` if that says nothing about the test or the engine.
+    /// Runs a test in a warm engine. Returns `None` if the run reveals nothing about the test or
+    /// the engine.
     fn try_warm(&mut self, case: &TestCase, warm: &WarmRun) -> Option<WarmResult> {
         self.announce(case);
-        let (output, judgement, tests_of_ended) = self.judge_warm(case, warm)?;
+        let (output, judgement, exited_engine_tests) = self.judge_warm(case, warm)?;
         let outcome = judgement.outcome;
         let lacks_cause =
             outcome == Outcome::Fail && !shows_cause(&case.judge, &output, self.regexes);
         let run = self.evidence(case).complete(output, judgement);
-        if let Some(tests) = tests_of_ended {
+        if let Some(tests) = exited_engine_tests {
             return Some(WarmResult::EngineFailed { run, tests });
         }
         if outcome == Outcome::Crash {
@@ -201,7 +211,8 @@ impl Attempt<'_> {
         if !lacks_cause {
             return Some(WarmResult::Judged(run));
         }
-        // After code 0, the rest of the test may still come, and would be treated as the next test's end.
+        // After a failure with exit code 0, the rest of the test may still run in the engine and be
+        // mistaken for the end of the next test, so retire the engine.
         if run.output.exit.success()
             && let Some(engine) = self.control.engines.take(self.scratch_dir.slot())
         {
@@ -210,8 +221,8 @@ impl Attempt<'_> {
         Some(WarmResult::Unexplained(run))
     }
 
-    /// Runs a test in the slot's engine, which is started if necessary, and judges it. If the engine has exited, also
-    /// returns a description of the tests that it had run.
+    /// Runs a test in the slot's engine, starting one if necessary, and judges it. If the engine
+    /// exited, also returns a description of the tests that it had run.
     fn judge_warm(
         &mut self,
         case: &TestCase,
@@ -229,22 +240,25 @@ impl Attempt<'_> {
         };
         let slot = self.scratch_dir.slot();
         let engines = &self.control.engines;
-        let mut kept = engines.take(slot);
-        if let Some(spent) = kept.take_if(|kept| !kept.process.fits(launch, warm.tests.get())) {
+        let mut existing = engines.take(slot);
+        if let Some(spent) =
+            existing.take_if(|engine| !engine.process.fits(launch, warm.tests.get()))
+        {
             self.retire(spent, case);
         }
-        // Only a new engine reads the program that serves the tests.
+        // Only a newly started engine needs the harness, which is the program that serves the
+        // tests.
         let mut recipe = Recipe {
             parts: warm.recipe.parts.clone(),
             beside: warm.recipe.beside.clone(),
             harness: None,
         };
-        if kept.is_none() {
+        if existing.is_none() {
             recipe.harness.clone_from(&warm.recipe.harness);
         }
-        // If the file cannot be made, the run in a new process reports why.
+        // If the file cannot be written, the cold run reports the error.
         if self.scratch_dir.put(&recipe, root).is_err() {
-            self.retire(kept?, case);
+            self.retire(existing?, case);
             return None;
         }
         let mut earlier = Vec::new();
@@ -267,7 +281,7 @@ impl Attempt<'_> {
             }
             judged
         };
-        let error = match engines.with(slot, kept, &setup.launcher, launch, run)? {
+        let error = match engines.with(slot, existing, &setup.launcher, launch, run)? {
             Ok(judged) => return judged.map(|(output, judgement)| (output, judgement, None)),
             Err(error) => error,
         };
@@ -278,7 +292,7 @@ impl Attempt<'_> {
         }
         log::info!("{event}");
         let tests = describe_tests(&earlier);
-        self.prove_earlier_tests(earlier, launch, case);
+        self.verify_earlier_tests(earlier, launch, case);
         let (mut output, tests) = match error {
             WarmError::Ended(output) => (*output, Some(tests)),
             WarmError::TimedOut(output) => (*output, None),
@@ -291,25 +305,25 @@ impl Attempt<'_> {
         Some((output, judgement, tests))
     }
 
-    /// Repeats the tests of an engine that was lost at `case`. That engine could not [end by itself](Self::retire), so their
-    /// results are not proved yet.
-    fn prove_earlier_tests(&mut self, tests: Vec<Recipe>, launch: Launch<'_>, case: &TestCase) {
+    /// Replays the tests of an engine that was lost while running `case`. That engine never [exited
+    /// cleanly](Self::retire), so their results are still unverified.
+    fn verify_earlier_tests(&mut self, tests: Vec<Recipe>, launch: Launch<'_>, case: &TestCase) {
         if self.switch.is_raised() {
             return;
         }
-        match self.repeat_tests(&tests, launch) {
+        match self.replay_tests(&tests, launch) {
             Ok(Some(process)) => self.retire(SlotProcess { process, tests }, case),
             Ok(None) | Err(WarmError::Stopped) => {}
             Err(error) => self.distrust_engines(format!(
-                "when it repeated the tests before {}, a warm engine {error}\n{}",
+                "while replaying the tests before {}, a warm engine {error}\n{}",
                 case.name,
                 describe_tests(&tests)
             )),
         }
     }
 
-    /// Returns a new engine that has run these tests, if there are any.
-    fn repeat_tests(
+    /// Replays `tests` in a new engine and returns it, or `None` if there are no tests.
+    fn replay_tests(
         &mut self,
         tests: &[Recipe],
         launch: Launch<'_>,
@@ -319,7 +333,8 @@ impl Attempt<'_> {
         for recipe in tests {
             let file = self.scratch_dir.put(recipe, launcher.root());
             let file = file.map_err(io::Error::other)?;
-            // The first recipe contains the program that the engine starts with.
+            // Start the engine only after writing the first recipe, which contains the engine's
+            // startup program.
             let engine = match &mut engine {
                 Some(engine) => engine,
                 None => engine.insert(PersistentProcess::start(launcher, launch)?),
@@ -331,12 +346,15 @@ impl Attempt<'_> {
         Ok(engine)
     }
 
-    /// Lets a warm engine end by itself. Leaks and some corruption show only then, and a test that caused them would have
-    /// crashed in a process of its own. `case` is any test of the suite.
+    /// Lets a warm engine exit cleanly and checks the result. Leaks and some kinds of corruption
+    /// only show up at exit, where they would have crashed a cold run of the responsible test.
+    /// `case` is any test of the suite.
     fn retire(&mut self, engine: SlotProcess, case: &TestCase) {
         let Some(output) = self.worker.retire(engine.process, LIMITS, self.switch) else {
             if !self.switch.is_raised() {
-                self.distrust_engines("a warm engine did not end with its input".into());
+                self.distrust_engines(
+                    "a warm engine did not exit when its input was closed".into(),
+                );
             }
             return;
         };
@@ -344,11 +362,8 @@ impl Attempt<'_> {
         let printed = describe_end(&output);
         let problem = if judgement.outcome == Outcome::Crash {
             let run = self.evidence(case).complete(output, judgement);
-            format!(
-                "crashed at its end: {}",
-                run.judgement.why.unwrap_or_default()
-            )
-        } else if let Some(problem) = end_problem(&output) {
+            format!("crashed on exit: {}", run.judgement.why.unwrap_or_default())
+        } else if let Some(problem) = exit_problem(&output) {
             problem
         } else {
             return;
@@ -357,9 +372,10 @@ impl Attempt<'_> {
         self.distrust_engines(format!("a warm engine {problem}\n{tests}\n{printed}"));
     }
 
-    /// Records why earlier warm results are doubtful. All further tests run cold, where a failure is their own.
+    /// Records why earlier warm results are unreliable. All remaining tests run cold, so that each
+    /// failure is attributable to its test.
     fn distrust_engines(&mut self, why: String) {
-        *self.warm_doubt = Some(self.for_client(why));
+        *self.warm_warning = Some(self.for_client(why));
         self.control.engines.end();
     }
 }

@@ -1,5 +1,5 @@
-//! Tests of what a listener must withstand on an open network: floods, other programs that speak TLS,
-//! keys that are shown by peers that do not hold them, and keys of another kind.
+//! Tests of what a listener must withstand on an open network: floods, other programs that speak
+//! TLS, keys that are shown by peers that do not hold them, and keys of another kind.
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
@@ -188,7 +188,8 @@ async fn a_frame_that_breaks_the_rules_ends_its_link_alone() {
     still_serves(&mut a, &mut b, &listening).await;
 }
 
-/// Encodes bytes in Snappy's format without compression: the length, then literals of up to 60 bytes.
+/// Encodes bytes in Snappy's format without compression: the length, then literals of up to 60
+/// bytes.
 fn snappy_of(bytes: &[u8]) -> Vec<u8> {
     let mut packed = Vec::new();
     let mut length = bytes.len();
@@ -378,7 +379,7 @@ async fn a_slow_message_gives_a_stranger_no_extra_time() {
     });
     assert_eq!(
         b.end().await,
-        End::Closed("the time limit for untrusted keys is over".into())
+        End::Closed("the timeout for untrusted keys has expired".into())
     );
     until_closed(&mut reader).await;
     drip.abort();
@@ -415,8 +416,8 @@ async fn silent_connections_from_its_own_address_do_not_interrupt_a_handshake() 
     );
 }
 
-/// The SubjectPublicKeyInfo of a P-256 key up to its point, and the curve's generator (SEC 2, section 2.4.2): the
-/// public key of the private key 1.
+/// The SubjectPublicKeyInfo of a P-256 key up to its point, and the curve's generator (SEC 2,
+/// section 2.4.2): the public key of the private key 1.
 const P256: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\
     \x03\x42\x00\x04\
     \x6b\x17\xd1\xf2\xe1\x2c\x42\x47\xf8\xbc\xe6\xe5\x63\xa4\x40\xf2\x77\x03\x7d\x81\x2d\xeb\x33\xa0\xf4\xa1\x39\x45\
@@ -466,8 +467,8 @@ fn shows(keys: &[&[u8]], signer: &Peer, scheme: SignatureScheme) -> Arc<Certifie
     ))
 }
 
-/// Returns encoded keys that are invalid, or that may not have a link. The handshake fails before a signature is
-/// checked.
+/// Returns encoded keys that are invalid, or that may not have a link. The handshake fails before a
+/// signature is checked.
 fn wrong_keys(peer: &Peer) -> Vec<Vec<u8>> {
     let good = spki(&peer.identity.verifying_key());
     let mut weak = good;
@@ -519,7 +520,8 @@ fn server_showing(shown: Arc<CertifiedKey>, peer: &Peer) -> ServerConfig {
     config
 }
 
-/// Dials with an admission rule that accepts any key, so that a failure is not due to missing trust.
+/// Dials with an admission rule that accepts any key, so that a failure is not due to missing
+/// trust.
 fn dial(peer: &Peer, to: SocketAddr) -> Addr<Link<String>> {
     Link::dial(
         7,
@@ -636,7 +638,8 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
 async fn nothing_is_sent_to_an_ordinary_tls_server() {
     let (mut a, b) = Peer::pair();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    // The certificate is the key that the client looks for, but it is not shown as a raw public key.
+    // The certificate is the key that the client looks for, but it is not shown as a raw public
+    // key.
     let shown = shows(
         &[&spki(&b.identity.verifying_key())],
         &b,

@@ -1,4 +1,5 @@
-//! Tests of links: over real TCP and TLS on 127.0.0.1, and over pipes in memory where time is paused.
+//! Tests of links: over real TCP and TLS on 127.0.0.1, and over pipes in memory where time is
+//! paused.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -10,7 +11,7 @@ use bytes::BytesMut;
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::{
-    Codec, Farewell, Greeting, Hello, Limits, Packet, SUPPORTED_VERSIONS, Versions,
+    CloseReason, Codec, Greeting, Hello, Limits, Packet, SUPPORTED_VERSIONS, Versions,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,18 +23,18 @@ use tokio_rustls::client::TlsStream;
 
 use crate::link::connect::Secured;
 use crate::link::{
-    Admission, Allowance, ChangeOwner, Close, End, Established, Link, LinkEvent, LinkId, LinkNews,
-    Listening, Occupancy, Quotas, SendMessage, SendMessageError, Settings, Timing, Tls, TlsFailure,
-    listen,
+    Admission, Allowance, ChangeOwner, Close, End, Established, Link, LinkEvent, LinkId,
+    LinkUpdate, Listening, Occupancy, Quotas, SendMessage, SendMessageError, Settings, Timing, Tls,
+    TlsFailure, listen,
 };
 use crate::trust::TrustedKeys;
 
 mod hostile;
 
-pub type News = LinkNews<String>;
+pub type News = LinkUpdate<String>;
 
 /// Maximum time of any wait before a test fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 struct Owner(UnboundedSender<News>);
 
@@ -154,7 +155,7 @@ impl Peer {
     }
 
     pub async fn event(&mut self) -> LinkEvent<String> {
-        let news = tokio::time::timeout(PATIENCE, self.news.recv()).await;
+        let news = tokio::time::timeout(TEST_TIMEOUT, self.news.recv()).await;
         news.expect("news within the time")
             .expect("the owner lives")
             .what
@@ -197,7 +198,7 @@ pub async fn until(what: &str, mut holds: impl FnMut() -> bool) {
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, polls)
+    tokio::time::timeout(TEST_TIMEOUT, polls)
         .await
         .unwrap_or_else(|_| panic!("{what}: not in time"));
 }
@@ -208,7 +209,8 @@ pub async fn refusal(listening: &Listening, number: u64) -> End {
     listening.refusals().pop().expect("a refusal").end
 }
 
-/// Opens a connection with the peer's identity that the test itself reads and writes, without a link.
+/// Opens a connection with the peer's identity that the test itself reads and writes, without a
+/// link.
 pub async fn raw(peer: &Peer, to: &Listening) -> TlsStream<TcpStream> {
     secure(peer, TcpStream::connect(to.address()).await.unwrap()).await
 }
@@ -256,7 +258,7 @@ pub async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncReadExt + Unpin))
             buffer.extend_from_slice(&[stream.read_u8().await.unwrap()]);
         }
     };
-    tokio::time::timeout(PATIENCE, reading)
+    tokio::time::timeout(TEST_TIMEOUT, reading)
         .await
         .expect("a frame within the time")
 }
@@ -271,7 +273,7 @@ pub async fn greet(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin)) {
 /// Waits until the other end has closed the connection.
 pub async fn until_closed(stream: &mut (impl AsyncReadExt + Unpin)) {
     let mut scrap = Vec::new();
-    let closed = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut scrap)).await;
+    let closed = tokio::time::timeout(TEST_TIMEOUT, stream.read_to_end(&mut scrap)).await;
     // A reset also counts as closed.
     let _ = closed.expect("closed within the time");
 }
@@ -306,7 +308,8 @@ async fn a_peer_of_another_version_reads_the_refusal_after_the_hello() {
     let listening = b.listen().await;
     let mut stream = raw(&a, &listening).await;
     greet(&mut stream).await;
-    // The peer keeps sending. It must still be able to read the refusal before the connection is closed.
+    // The peer keeps sending. It must still be able to read the refusal before the connection is
+    // closed.
     stream.write_all(&[0; 50_000]).await.unwrap();
     let Greeting::Refused(refused) = read(&mut stream).await else {
         panic!("no refusal")
@@ -675,11 +678,11 @@ async fn revoking_trust_ends_a_link_before_its_next_message() {
         .unwrap();
     assert_eq!(
         b.end().await,
-        End::Closed(Farewell::Distrusted(String::new()))
+        End::Closed(CloseReason::Distrusted(String::new()))
     );
     assert_eq!(
         a.end().await,
-        End::ByeByPeer(Farewell::Distrusted(String::new()))
+        End::ByeByPeer(CloseReason::Distrusted(String::new()))
     );
 }
 
@@ -695,11 +698,11 @@ async fn revoking_trust_ends_an_idle_link() {
     b.trusted.remove(a.fingerprint);
     assert_eq!(
         b.end().await,
-        End::Closed(Farewell::Distrusted(String::new()))
+        End::Closed(CloseReason::Distrusted(String::new()))
     );
     assert_eq!(
         a.end().await,
-        End::ByeByPeer(Farewell::Distrusted(String::new()))
+        End::ByeByPeer(CloseReason::Distrusted(String::new()))
     );
 }
 

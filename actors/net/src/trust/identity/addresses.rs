@@ -1,4 +1,4 @@
-//! The address book: the names of other machines and where they were, kept across restarts.
+//! The address book: the names and last known addresses of other machines, saved across restarts.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,24 +14,25 @@ use super::{Home, HomeError};
 /// The entries of all machines, by key.
 pub type AddressBook = BTreeMap<Fingerprint, AddressEntry>;
 
-/// What is kept of one machine. The addresses are those of its Status port, the likeliest first.
+/// The saved data for one machine. The addresses are those of its Status port, most likely first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AddressEntry {
-    /// What it calls itself.
+    /// The machine's self-reported name.
     pub name: Option<String>,
-    /// What it called itself when it gained trust. A thief can rename a machine, but its owner knows it by this name.
+    /// The machine's name when it was first trusted. An attacker can rename a machine, but its
+    /// owner knows it by this name.
     pub first_name: Option<String>,
-    /// Where it has proved its key to this machine, or where a person has said that it is.
+    /// Addresses at which the machine has proved its key, or that the user specified.
     pub reached: Vec<SocketAddr>,
-    /// Where its latest hint says that it is.
+    /// Addresses from the machine's latest hint.
     pub hinted: Vec<SocketAddr>,
     /// The serial of that hint; 0 if there was none.
     pub serial: u64,
 }
 
 impl AddressEntry {
-    /// Notes what the machine calls itself now.
+    /// Records the machine's current name.
     pub fn rename(&mut self, name: Option<String>) {
         if self.first_name.is_none() {
             self.first_name.clone_from(&name);
@@ -41,7 +42,8 @@ impl AddressEntry {
 }
 
 impl Home {
-    /// Reads the address book. A damaged one counts as empty, with a warning: peers bring its content back.
+    /// Reads the address book. A corrupt one is treated as empty, with a warning, since peers will
+    /// repopulate it.
     pub fn address_book(&self) -> AddressBook {
         let path = self.address_file();
         let read = std::fs::read(&path).and_then(|bytes| parse(&bytes));
@@ -68,13 +70,14 @@ impl Home {
         )
     }
 
-    /// Returns the `HOST[:PORT]` by which a person has named this key's machine to `peerd pair`.
+    /// Returns the `HOST[:PORT]` that the user passed to `peerd pair` for this key's machine.
     pub fn host_of(&self, key: &Fingerprint) -> Option<String> {
         let text = std::fs::read_to_string(self.host_file(key)).ok()?;
         Some(text.trim().to_owned())
     }
 
-    /// Remembers the `HOST[:PORT]` of a key's machine, whose name may lead to another address later.
+    /// Saves the `HOST[:PORT]` of a key's machine, since the name may resolve to a different
+    /// address later.
     ///
     /// # Errors
     /// [`HomeError`] when that cannot be written.

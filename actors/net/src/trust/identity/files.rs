@@ -1,4 +1,4 @@
-//! Atomic file operations: a file is complete or absent, whenever the machine stops.
+//! Atomic file operations: even after a crash, a file is either complete or absent.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -16,7 +16,8 @@ pub const PRIVATE: u32 = 0o600;
 /// The mode of files that others may read.
 pub const PUBLIC: u32 = 0o644;
 
-/// Creates the directory and its parents unless they exist. New ones get `mode`, restricted further by the umask.
+/// Creates the directory and its parents unless they exist. New ones get `mode`, restricted further
+/// by the umask.
 pub fn directory(path: &Path, mode: u32) -> Result<(), HomeError> {
     let made = fs::DirBuilder::new()
         .recursive(true)
@@ -25,7 +26,8 @@ pub fn directory(path: &Path, mode: u32) -> Result<(), HomeError> {
     made.map_err(HomeError::io("create the directory", path))
 }
 
-/// Checks that only the owner can create files in a directory, and that the owner is this user or root.
+/// Checks that only the owner can create files in a directory, and that the owner is this user or
+/// root.
 pub fn check_directory(path: &Path) -> Result<(), HomeError> {
     let meta = fs::metadata(path).map_err(HomeError::io("read", path))?;
     if !belongs_to_us(&meta) && meta.uid() != 0 {
@@ -54,7 +56,7 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), HomeError> {
     sync_parent(path)
 }
 
-/// Creates a file unless it exists. Returns false if it exists already.
+/// Creates a file unless it exists. Returns whether it was created.
 pub fn create(path: &Path, bytes: &[u8], mode: u32) -> Result<bool, HomeError> {
     match write(path, bytes, mode, |draft| draft.create()) {
         Ok(()) => sync_parent(path).map(|()| true),
@@ -72,7 +74,8 @@ pub fn remove(path: &Path) -> Result<(), HomeError> {
     }
 }
 
-/// Removes incomplete files that were left behind. No other process may be writing to the directory.
+/// Removes incomplete files that were left behind. No other process may be writing to the
+/// directory.
 pub fn remove_temporary(directory: &Path) -> Result<(), HomeError> {
     for name in names(directory)? {
         if name.starts_with('.') && name.ends_with(Draft::SUFFIX) {
@@ -82,7 +85,8 @@ pub fn remove_temporary(directory: &Path) -> Result<(), HomeError> {
     Ok(())
 }
 
-/// Returns the sorted names in a directory. Names that are not UTF-8 are left out, because none of our files has one.
+/// Returns the sorted names in a directory. Names that are not UTF-8 are skipped, because none of
+/// our files has one.
 pub fn names(directory: &Path) -> Result<Vec<String>, HomeError> {
     let entries = fs::read_dir(directory).map_err(HomeError::io("read", directory))?;
     let mut names = Vec::new();
@@ -94,7 +98,8 @@ pub fn names(directory: &Path) -> Result<Vec<String>, HomeError> {
     Ok(names)
 }
 
-/// Opens a regular file. Never waits for the writer of a pipe; follows a symbolic link only if `follow` is true.
+/// Opens a regular file. Never waits for the writer of a pipe; follows a symbolic link only if
+/// `follow` is true.
 pub fn open(path: &Path, follow: bool) -> Result<File, HomeError> {
     let mut flags = OFlags::NONBLOCK | OFlags::NOCTTY;
     if !follow {
@@ -141,7 +146,7 @@ fn read_open(file: &File, path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>
 /// Reads a file of at most `limit` bytes, unless other users have access to it.
 pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, HomeError> {
     let file = open(path, false)?;
-    // Checks the open file, so that no other file can take its place after the check.
+    // Check the open file, so that it cannot be swapped after the check.
     let meta = file.metadata().map_err(HomeError::io("read", path))?;
     if !belongs_to_us(&meta) {
         return Err(HomeError::OtherOwner(path.to_owned()));
@@ -156,7 +161,7 @@ pub fn read_private(path: &Path, limit: usize) -> Result<Zeroizing<Vec<u8>>, Hom
     read_open(&file, path, limit)
 }
 
-/// Writes a draft through to the disk, and calls `finish` to put it in its place.
+/// Writes and syncs a temporary file, then calls `finish` to move it into place.
 fn write(
     path: &Path,
     bytes: &[u8],

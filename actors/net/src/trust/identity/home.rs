@@ -1,4 +1,4 @@
-//! The directory where a machine keeps its identity and its state of trust.
+//! The home directory, which holds a machine's identity and trust state.
 //!
 //! | path | holds |
 //! |---|---|
@@ -37,14 +37,14 @@ pub struct Home {
     root: PathBuf,
 }
 
-/// The lock of a home directory, held while it is changed: two commands at a time would publish two statements with one
-/// serial.
+/// The lock on a home directory, held while modifying it. Two concurrent commands would otherwise
+/// publish two statements with the same serial.
 #[derive(Debug)]
 pub struct Lock {
     _file: File,
 }
 
-/// The trust state on disk, as far as it is valid.
+/// The valid part of the trust state on disk.
 #[derive(Debug)]
 pub struct Contents {
     /// All valid entries.
@@ -59,8 +59,9 @@ impl Home {
         Self { root: root.into() }
     }
 
-    /// Returns the home at the first of these paths that is set: `given`, FLOTILLA_HOME, `flotilla` in the user's data
-    /// directory (XDG base directories). `None` if there is no data directory either.
+    /// Returns the home at the first of these paths that is set: `given`, FLOTILLA_HOME, `flotilla`
+    /// in the user's data directory (XDG base directories). `None` if there is no data directory
+    /// either.
     pub fn find(given: Option<PathBuf>) -> Option<Self> {
         let set = |name: &str| {
             std::env::var_os(name)
@@ -98,7 +99,8 @@ impl Home {
         self.root.join("data/identity.key")
     }
 
-    /// Returns the path of this key's file if it is approved, or if it is this machine's own key.
+    /// Returns the path of a public key's file, which exists if the key is approved or is this
+    /// machine's own.
     pub fn trusted_file(&self, key: &Fingerprint) -> PathBuf {
         self.root.join("trusted").join(format!("{key}.pem"))
     }
@@ -121,8 +123,9 @@ impl Home {
         ["data", "trusted", "barred"].map(|name| self.root.join(name))
     }
 
-    /// Creates what is missing: directories, the identity, and the files about it. Never changes an existing key. The
-    /// second value is true if the identity is new. A home whose key was deleted keeps its approvals and its bars.
+    /// Creates whatever is missing: the directories, the identity, and the files derived from it.
+    /// Never changes an existing key. The second value is true if the identity is new. A home whose
+    /// key was deleted keeps its approvals and bars.
     ///
     /// # Errors
     /// [`HomeError`], also when the existing key cannot be used.
@@ -145,7 +148,8 @@ impl Home {
             let pem = Identity::generate()?.to_pem();
             created = files::create(&key_file, pem.as_bytes(), PRIVATE)?;
         }
-        // Reads the key back, because the file on disk counts: another setup may have created it.
+        // Read the key back, because the file on disk is authoritative: another setup may have
+        // created it.
         let identity = Identity::read(&key_file)?;
         self.write_public_key(&identity)?;
         Ok((identity, created))
@@ -165,8 +169,8 @@ impl Home {
         )
     }
 
-    /// Removes the public half of a key whose private half was deleted. Under a new identity, that file would be an
-    /// approval of the former key, which may have been stolen.
+    /// Removes the public half of a key whose private half was deleted. Under a new identity, that
+    /// file would be an approval of the former key, which may have been stolen.
     fn remove_former_public_key(&self) -> Result<(), HomeError> {
         let path = self.fingerprint_file();
         let text = match fs::read_to_string(&path) {
@@ -179,21 +183,22 @@ impl Home {
         files::remove(&self.trusted_file(&former))
     }
 
-    /// Writes a file of this name into the directory, unless one exists. Returns true if it was written.
+    /// Writes a file with this name into the directory, unless it exists. Returns whether it was
+    /// written.
     ///
     /// # Errors
     /// [`HomeError`] when the file cannot be written.
     pub fn write_new(&self, name: &str, text: &str) -> Result<bool, HomeError> {
         let path = self.root.join(name);
-        // A dangling symbolic link counts as an existing file.
+        // A dangling symbolic link is treated as an existing file.
         if path.symlink_metadata().is_ok() {
             return Ok(false);
         }
         files::create(&path, text.as_bytes(), PUBLIC)
     }
 
-    /// Reads a file of at most 4 KiB that only its owner may read. If it is missing, it is first created with the text
-    /// `new`, and so is its directory.
+    /// Reads a file of at most 4 KiB that only its owner may read. If it is missing, it is first
+    /// created with the text `new`, and so is its directory.
     ///
     /// # Errors
     /// [`HomeError`] if that fails, or if other users have access to the file.
@@ -209,8 +214,8 @@ impl Home {
     /// Reads the identity.
     ///
     /// # Errors
-    /// [`HomeError`] if there is no identity, if other users can read it, if it is not an Ed25519 key, or if other
-    /// users can write to the directories.
+    /// [`HomeError`] if there is no identity, if other users can read it, if it is not an Ed25519
+    /// key, or if other users can write to the directories.
     pub fn identity(&self) -> Result<Identity, HomeError> {
         let identity = Identity::read(&self.key_file())?;
         self.check_directories()?;
@@ -242,14 +247,14 @@ impl Home {
         Ok(Lock { _file: file })
     }
 
-    /// Returns the number of a new start and writes it to disk: the time in milliseconds since 1970, or the last number
-    /// plus one if the clock went back.
+    /// Returns a new boot number and writes it to disk: the time in milliseconds since 1970, or the
+    /// last number plus one if the clock went back.
     ///
     /// # Errors
     /// [`HomeError`] when the number cannot be written.
     pub fn next_boot(&self, now: SystemTime) -> Result<u64, HomeError> {
         let path = self.root.join("data/boot");
-        // An unreadable or invalid file counts as missing: the time alone is nearly always right.
+        // Treat an unreadable or invalid file as missing: the time alone is nearly always right.
         let last = fs::read_to_string(&path)
             .ok()
             .and_then(|text| text.trim().parse().ok());
@@ -262,8 +267,8 @@ impl Home {
         Ok(boot)
     }
 
-    /// Reads approvals, bars and statements. Every key and every statement is checked against its file name, and every
-    /// signature is verified.
+    /// Reads approvals, bars and statements. Every key and every statement is checked against its
+    /// file name, and every signature is verified.
     ///
     /// # Errors
     /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it.
@@ -316,7 +321,8 @@ impl Home {
         named_key(&self.barred_file(name), *name).ok()
     }
 
-    /// Makes one change; it is on disk when this returns. The caller must hold the [`lock`](Self::lock).
+    /// Applies one change, which is on disk when this returns. The caller must hold the
+    /// [`lock`](Self::lock).
     ///
     /// # Errors
     /// [`HomeError`] when the change cannot be written.
@@ -348,7 +354,8 @@ impl Home {
     }
 }
 
-/// Parses a file name as a fingerprint in the form that we write: in lower case, so that each key has only one file.
+/// Parses a file name as a fingerprint in the form that we write: in lower case, so that each key
+/// has only one file.
 fn exact(name: &str) -> Option<Fingerprint> {
     name.parse()
         .ok()

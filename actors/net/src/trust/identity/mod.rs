@@ -1,8 +1,9 @@
-//! This machine's key, and its state of trust on disk.
+//! This machine's key, and its trust state on disk.
 //!
-//! A [`Home`] is the directory with the private key ([`Identity`]), approvals, bars and statements.
-//! A daemon holds a [`Claim`] to it while it runs. Every file is written under a temporary name and
-//! then renamed, so it is complete or absent whenever the machine stops.
+//! A [`Home`] is the directory that holds the private key ([`Identity`]), approvals, bars (locally
+//! revoked keys) and statements. A daemon holds a [`Claim`] on it while it runs. Every file is
+//! written under a temporary name and then renamed, so even after a crash it is either complete or
+//! absent.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -28,7 +29,8 @@ pub use addresses::{AddressBook, AddressEntry};
 pub use home::{Contents, Home, Lock};
 pub use running::{Claim, ClaimError, Ports};
 
-/// Maximum size of a key file in bytes: thirty times the size of a key, to allow for comments around it.
+/// Maximum size of a key file in bytes: thirty times the size of a key, to allow for comments
+/// around it.
 const MAX_KEY_BYTES: usize = 4096;
 
 /// The private key of this machine. Wiped from memory when dropped.
@@ -46,8 +48,8 @@ impl Identity {
         })
     }
 
-    /// Returns the identity of both ends of a link to a worker. Its key is public and proves nothing: the stream is
-    /// private, and the process at its other end is trusted.
+    /// Returns the identity of both ends of a link to a worker. Its key is public and proves
+    /// nothing: the stream is private, and the process at its other end is trusted.
     pub fn anonymous() -> Self {
         Self {
             key: SigningKey::from_bytes(b"flotilla: this key is no secret."),
@@ -65,20 +67,22 @@ impl Identity {
         Self::from_pem(&text).ok_or_else(|| HomeError::NoPrivateKey(path.to_owned()))
     }
 
-    /// Reads the text of a key file: an unencrypted Ed25519 private key in PKCS#8 PEM form. `None` for anything else.
+    /// Reads the text of a key file: an unencrypted Ed25519 private key in PKCS#8 PEM form. `None`
+    /// for anything else.
     pub fn from_pem(text: &[u8]) -> Option<Self> {
         let pem = std::str::from_utf8(text).ok()?;
         SigningKey::from_pkcs8_pem(pem).ok().map(|key| Self { key })
     }
 
-    /// Returns the key in PKCS#8 PEM form without the public key (RFC 5958, version 1), which every openssl reads and
-    /// writes.
+    /// Returns the key in PKCS#8 PEM form without the public key (RFC 5958, version 1), which every
+    /// openssl reads and writes.
     pub(crate) fn to_pem(&self) -> Zeroizing<String> {
         let bytes = KeypairBytes {
             secret_key: self.key.to_bytes(),
             public_key: None,
         };
-        // This encodes 48 bytes of fixed form and cannot fail. An empty file would be rejected when it is read.
+        // This encodes 48 bytes of fixed form and cannot fail. An empty file would be rejected when
+        // it is read.
         bytes.to_pkcs8_pem(LineEnding::LF).unwrap_or_default()
     }
 
@@ -100,7 +104,8 @@ impl Identity {
     /// Signs a statement of this machine.
     ///
     /// # Errors
-    /// [`HomeError::Statement`] when the issuer is another key, or when there are too many approvals.
+    /// [`HomeError::Statement`] when the issuer is another key, or when there are too many
+    /// approvals.
     pub fn sign(&self, statement: Statement) -> Result<SignedStatement, HomeError> {
         Ok(statement.sign(&self.key)?)
     }
@@ -112,16 +117,17 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// Reads the file of another machine's public key: SubjectPublicKeyInfo in PEM form, as `openssl pkey -pubout` writes
-/// it.
+/// Reads the file of another machine's public key: SubjectPublicKeyInfo in PEM form, as
+/// `openssl pkey -pubout` writes it.
 ///
 /// # Errors
-/// [`HomeError`] when the file cannot be read, is larger than 4 KiB, or is anything else. A private key has an error of
-/// its own, and so has a file whose name contains the fingerprint of another key.
+/// Returns a [`HomeError`] if the file cannot be read, is larger than 4 KiB, or contains anything
+/// else. There are specific errors for a private key, and for a file whose name contains a
+/// different key's fingerprint.
 pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, true)?;
     let found = Fingerprint::from_key(&key);
-    // People compare the name, not the content.
+    // Users check the file's name rather than its content, so the two must match.
     let name = path
         .file_name()
         .unwrap_or_default()
@@ -142,8 +148,8 @@ pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     Ok(key)
 }
 
-/// Reads a public key file like [`public_key_file`]; follows a symbolic link only if `follow` is true. Files that we
-/// wrote ourselves are never links.
+/// Reads a public key file like [`public_key_file`]; follows a symbolic link only if `follow` is
+/// true. Files that we wrote ourselves are never links.
 fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, HomeError> {
     let text = files::read(path, follow, MAX_KEY_BYTES)?;
     public_key(&text).map_err(|error| match error {
@@ -174,11 +180,12 @@ pub fn public_key(text: &[u8]) -> Result<VerifyingKey, PublicKeyError> {
 
 /// Returns a public key as SubjectPublicKeyInfo in PEM form.
 fn public_pem(key: &VerifyingKey) -> String {
-    // This encodes 44 bytes of fixed form and cannot fail. An empty file would be rejected when it is read.
+    // This encodes 44 bytes of fixed form and cannot fail. An empty file would be rejected when it
+    // is read.
     key.to_public_key_pem(LineEnding::LF).unwrap_or_default()
 }
 
-/// Why the home directory, or a key file that a user named, cannot be used.
+/// Why the home directory, or a key file that the user specified, cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum HomeError {
     /// The operating system reports an error.
@@ -186,16 +193,16 @@ pub enum HomeError {
     Io {
         /// The operation that failed, as a verb.
         doing: &'static str,
-        /// The file or directory that it was tried on.
+        /// The file or directory that it failed on.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// There is no identity yet.
     #[error("cannot read {}: there is no identity yet; create one with `peerd start`", .0.display())]
     NoIdentity(PathBuf),
     /// The private key is accessible to other users.
-    #[error("cannot use {}: its mode {mode:04o} lets others read it; if nobody has, run `chmod 600` on it", path.display())]
+    #[error("cannot use {}: its mode {mode:04o} lets others read it; if it has not leaked, run `chmod 600` on it", path.display())]
     Exposed {
         /// The key file.
         path: PathBuf,
@@ -217,7 +224,7 @@ pub enum HomeError {
     #[error("cannot use {}: not a regular file", .0.display())]
     NotAFile(PathBuf),
     /// The file is larger than any valid one.
-    #[error("cannot use {}: it has more than {limit} bytes", path.display())]
+    #[error("cannot use {}: it is larger than {limit} bytes", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,
@@ -246,7 +253,7 @@ pub enum HomeError {
         /// The fingerprint of the key in the file.
         key: Fingerprint,
     },
-    /// The file for a daemon's ports has some other content.
+    /// The daemon's ports file is malformed.
     #[error("cannot use {}: not written by a daemon: {why}", path.display())]
     NoPorts {
         /// The file.
@@ -265,7 +272,7 @@ pub enum HomeError {
     Random(#[source] getrandom::Error),
 }
 
-/// Why a text is not a public key.
+/// Why a string is not a public key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PublicKeyError {
     /// The text contains a private key, which its owner must keep secret.
@@ -277,7 +284,7 @@ pub enum PublicKeyError {
 }
 
 impl HomeError {
-    /// Whether the error only says that a file does not exist.
+    /// Whether the error is only that a file does not exist.
     fn is_not_found(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }

@@ -1,9 +1,10 @@
-//! The daemon that runs in a home directory: `data/peerd.pid` is locked while it runs, and `data/peerd.ports` contains
-//! the addresses at which it listens.
+//! Tracks the daemon that is running in a home directory. `data/peerd.pid` is locked while it runs,
+//! and `data/peerd.ports` contains the addresses that it listens on.
 //!
-//! A daemon takes `data/lock`, then locks its pid file, then releases `data/lock`. A command that changes the directory
-//! itself takes `data/lock` and then checks whether a daemon runs. So neither can miss the other, and after
-//! [`Home::claim`] no other process changes what the daemon reads.
+//! A daemon takes `data/lock`, locks its pid file, and then releases `data/lock`. A command that
+//! modifies the directory directly takes `data/lock` and then checks whether a daemon is running.
+//! Neither can miss the other, so after [`Home::claim`] no other process modifies what the daemon
+//! reads.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
@@ -23,7 +24,8 @@ use crate::Endpoint;
 /// Maximum size of the ports file in bytes; four addresses take less.
 const MAX_BYTES: usize = 4096;
 
-/// The addresses at which a daemon listens, which may differ from its configuration (port 0, no IPv6).
+/// The addresses at which a daemon listens, which may differ from its configuration (port 0, no
+/// IPv6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ports {
     /// The TCP address of the Local port, if one was requested.
@@ -36,7 +38,7 @@ pub struct Ports {
     /// The daemon's own UDP port; `None` if discovery is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<u16>,
-    /// The address of the page; `None` if it is off.
+    /// The address of the cluster page; `None` if it is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web: Option<SocketAddr>,
 }
@@ -47,12 +49,13 @@ pub enum ClaimError {
     /// The home directory cannot be used.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// A daemon with this pid runs already.
+    /// A daemon with this pid is already running.
     #[error("peerd is already running (pid {0})")]
     Running(u32),
 }
 
-/// The daemon's claim to its home directory, held while the daemon runs. Removes its files when dropped.
+/// The daemon's claim to its home directory, held while the daemon runs. Removes its files when
+/// dropped.
 #[derive(Debug)]
 pub struct Claim {
     /// The pid file, locked for the life of the claim.
@@ -77,8 +80,8 @@ impl Home {
         self.path().join("data/peerd.sock")
     }
 
-    /// Returns where to ask a daemon with these ports: at its socket, which other users cannot crowd. TCP is for a daemon
-    /// that has no socket.
+    /// Returns the Local endpoint of a daemon with these ports. Prefers the unix socket, whose
+    /// quota other users cannot exhaust, and falls back to TCP if there is no socket.
     pub fn local_port(&self, ports: Option<Ports>) -> Endpoint {
         let socket = self.socket();
         let has_socket = fs::metadata(&socket).is_ok_and(|meta| meta.file_type().is_socket());
@@ -91,7 +94,7 @@ impl Home {
     /// Makes this process the daemon of the home directory.
     ///
     /// # Errors
-    /// [`ClaimError`] when a daemon runs already, or when the directory cannot be used.
+    /// Returns a [`ClaimError`] if a daemon is already running, or if the directory cannot be used.
     pub fn claim(&self) -> Result<Claim, ClaimError> {
         let _lock = self.lock()?;
         let pid_file = self.pid_file();
@@ -117,7 +120,8 @@ impl Home {
                     return Err(HomeError::io("lock", &pid_file)(error).into());
                 }
             }
-            // A daemon that ended in the meantime has removed the opened file. A lock on that file excludes nobody.
+            // A daemon that exited in the meantime has unlinked the opened file, and a lock on an
+            // unlinked file excludes nobody.
             if same_file(&file, &pid_file) {
                 break file;
             }
@@ -139,8 +143,8 @@ impl Home {
         Ok(claim)
     }
 
-    /// Returns the pid of the daemon that runs in this home directory. Requires the [`lock`](Self::lock), so that no
-    /// daemon starts in the meantime.
+    /// Returns the pid of the daemon that runs in this home directory. Requires the
+    /// [`lock`](Self::lock), so that no daemon starts in the meantime.
     ///
     /// # Errors
     /// [`HomeError`] when the pid file cannot be opened or locked.
@@ -165,9 +169,9 @@ impl Home {
         self.running(&self.lock()?)
     }
 
-    /// Whether the process `pid` has this home's pid file open. Several machines may share the disk of a home
-    /// directory: the pid may then be of another machine, and a process here with the same number must not be
-    /// signalled.
+    /// Whether the process `pid` has this home's pid file open. Several machines may share a home
+    /// directory, so the pid may belong to another machine. A local process with the same pid must
+    /// not be signalled.
     pub fn held_by(&self, pid: u32) -> bool {
         let Ok(named) = fs::metadata(self.pid_file()) else {
             return false;
@@ -181,11 +185,12 @@ impl Home {
             .any(|open| is_same_file(&open, &named))
     }
 
-    /// Returns where this home's daemon listens; `None` if no daemon has published its ports. After a daemon was
-    /// killed, these are its former addresses, so a client must check whose key answers.
+    /// Returns where this home's daemon listens; `None` if no daemon has published its ports. After
+    /// a daemon was killed, these are its former addresses, so a client must check whose key
+    /// answers.
     ///
     /// # Errors
-    /// [`HomeError`] when the file cannot be read, or has a content that no daemon writes.
+    /// Returns a [`HomeError`] if the file cannot be read or is malformed.
     pub fn ports(&self) -> Result<Option<Ports>, HomeError> {
         let path = self.ports_file();
         let bytes = match files::read(&path, false, MAX_BYTES) {
@@ -203,7 +208,8 @@ impl Home {
 }
 
 impl Claim {
-    /// Returns the pid of an earlier daemon that did not end in order, if its pid file still existed.
+    /// Returns the pid of an earlier daemon that did not exit cleanly, if its pid file was left
+    /// behind.
     pub fn stale(&self) -> Option<u32> {
         self.stale
     }
@@ -223,7 +229,7 @@ impl Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         for path in [&self.ports_file, &self.socket, &self.pid_file] {
-            // The next daemon recognizes a file that stays as stale.
+            // If a file is left behind, the next daemon recognizes it as stale.
             if let Err(error) = fs::remove_file(path) {
                 log::debug!("cannot remove {}: {error}", path.display());
             }

@@ -201,7 +201,8 @@ fn a_private_key_of_another_kind_is_refused() {
     }
 }
 
-/// Kinds of keys that are not unencrypted Ed25519 keys, with the `openssl genpkey` arguments that create them.
+/// Kinds of keys that are not unencrypted Ed25519 keys, with the `openssl genpkey` arguments that
+/// create them.
 const OTHER_KEYS: [(&str, &str); 6] = [
     ("X25519", "-algorithm X25519"),
     ("Ed448", "-algorithm ED448"),

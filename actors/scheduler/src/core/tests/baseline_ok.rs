@@ -1,4 +1,4 @@
-//! `--baseline-ok`: the trial of the baseline, and the verdicts that wait for it.
+//! `--baseline-ok`: the baseline check, and the verdicts that wait for it.
 
 use flotilla_execution::executor::BaselineCheck;
 use flotilla_messages::Comparison;

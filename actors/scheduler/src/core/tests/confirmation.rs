@@ -30,7 +30,8 @@ fn a_test_that_skips_itself_on_a_peer_runs_here_as_well() {
     }
 }
 
-/// Regression: after 20 skips on both machines, a test that fails here was green because the peer had skipped it.
+/// Regression: after 20 skips on both machines, a test that fails here was green because the peer
+/// had skipped it.
 #[test]
 fn skips_use_up_no_confirmations_and_are_confirmed_after_any_number_of_failures() {
     for (earlier, last) in [
@@ -171,7 +172,8 @@ fn a_confirmed_failure_is_not_rerun_on_a_peer_that_may_pass_everything() {
     assert_eq!(run.fail(BOB).given(), [(BOB, 5, 3)]);
 }
 
-/// Gives Bob one test after the other, which ends in the same way on both machines. Returns how many ran here too.
+/// Gives Bob one test after the other, which ends in the same way on both machines. Returns how
+/// many ran here too.
 fn count_confirmed(run: &mut Run, tests: std::ops::Range<u64>, outcome: Outcome) -> usize {
     let mut confirmed = 0;
     for test in tests {
@@ -217,7 +219,8 @@ fn all_failures_of_a_peer_are_confirmed_until_it_has_passed_a_test() {
     assert_eq!(count_confirmed(&mut run, 0..40, Outcome::Fail), 40);
 }
 
-/// Returns a run in which Bob was just discredited, after six passes of which three have counted unconfirmed.
+/// Returns a run in which Bob was just discredited, after six passes of which three have counted
+/// unconfirmed.
 fn bob_is_discredited() -> Run {
     let mut run = Run::new();
     run.join(BOB, 1);
@@ -346,7 +349,7 @@ fn a_peer_that_differs_three_times_gets_no_more() {
     }
     assert_eq!(
         last.notices(),
-        ["bob gets no more tests: 3 of its results differed from those of other machines"]
+        ["bob is excluded from the run: 3 of its results differed from those of other machines"]
     );
     assert!(last.contains(&stop_order(BOB, true)));
     // Bob's test runs here, and Bob's later result does not count.

@@ -1,11 +1,12 @@
-//! Simulations of the scheduler's core in virtual time. The executors are realistic: they have slots, a queue, a network
-//! in between, and events in batches. The tests measure the time from the first lease to the last verdict.
+//! Simulations of the scheduler's core in virtual time. The executors are realistic: they have
+//! slots, a queue, a network in between, and events in batches. The tests measure the time from the
+//! first lease to the last verdict.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 use std::sync::LazyLock;
 
-use flotilla_messages::port::work::NEWS_WAIT;
+use flotilla_messages::port::work::MAX_UPDATE_DELAY;
 
 use super::*;
 
@@ -238,8 +239,8 @@ impl World {
         }
         machine.report.push((lease, report));
         let first = machine.report.len() == 1;
-        // As in a session, a batch is sent at once if it returns much credit, or if it contains results and the queue
-        // is nearly empty.
+        // As in a session, a batch is sent at once if it returns much credit, or if it contains
+        // results and the queue is nearly empty.
         let finished = machine
             .report
             .iter()
@@ -250,7 +251,7 @@ impl World {
         if returns || starving {
             self.at(Duration::ZERO, Event::Batch(of));
         } else if first {
-            self.at(NEWS_WAIT, Event::Batch(of));
+            self.at(MAX_UPDATE_DELAY, Event::Batch(of));
         }
     }
 

@@ -39,7 +39,8 @@ fn losing_the_last_executor_ends_the_run_with_a_reason() {
     assert_eq!(run.lose(HERE), [stopping, stuck, over(&[1], false)]);
 }
 
-/// Returns a run of this many tests, of which this machine has the first. A `limit` of 0 failures is none.
+/// Returns a run of this many tests, of which this machine has the first. A `limit` of 0 failures
+/// is none.
 fn one_at_a_time(tests: u64, limit: u64) -> Run {
     let mut run = Run::with(SchedulerOptions {
         failure_limit: failure_limit(limit),

@@ -5,7 +5,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Returns a run in which test n is known to take n milliseconds; the duration of test 0 is unknown.
+/// Returns a run in which test n is known to take n milliseconds; the duration of test 0 is
+/// unknown.
 fn with_history() -> Run {
     let expected_duration = Box::new(|test| (test > 0).then(|| Duration::from_millis(test)));
     Run::with(SchedulerOptions {
@@ -185,7 +186,8 @@ fn times_are_what_was_seen_here_and_what_a_peer_says() {
 }
 
 proptest! {
-    /// Each lease is explained once, with its test and attempt. An audit is not: it comes after the verdict.
+    /// Each lease is explained once, with its test and attempt. An audit is not: it comes after the
+    /// verdict.
     #[test]
     fn every_lease_is_explained(steps in prop::collection::vec((0..6_u8, 0..50_usize), 1..120)) {
         let mut run = with_history();

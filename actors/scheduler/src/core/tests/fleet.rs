@@ -1,11 +1,11 @@
-//! Simulated runs on pools in which a minority of the machines gives wrong results. `flotilla-simulator` has such machines too,
-//! but its runs are too short for sampling.
+//! Simulated runs on pools in which a minority of the machines gives wrong results.
+//! `flotilla-simulator` has such machines too, but its runs are too short for sampling.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
 
 use fastrand::Rng;
-use flotilla_messages::{Expectation, PeerNews, PeerPart};
+use flotilla_messages::{Expectation, PeerRole, PeerUpdate};
 
 use super::*;
 
@@ -16,7 +16,8 @@ enum Defect {
     PassesEverything,
     /// Fails everything after this many tests.
     GoesBad(usize),
-    /// Fails everything from this millisecond on, like all machines that share a broken file server.
+    /// Fails everything from this millisecond on, like all machines that share a broken file
+    /// server.
     GoesBadAt(u64),
 }
 
@@ -65,7 +66,8 @@ struct History {
 }
 
 impl History {
-    /// Plays the run of a seed. In a `healthy` one, all machines are sound and all tests end as expected.
+    /// Plays the run of a seed. In a `healthy` one, all machines are sound and all tests end as
+    /// expected.
     fn play(seed: u64, healthy: bool) -> Self {
         let dice = &mut Rng::with_seed(seed);
         let failing = if healthy {
@@ -109,7 +111,8 @@ impl History {
         history
     }
 
-    /// Adds this machine and the peers. Without local slots, the sound ones are a majority at all times.
+    /// Adds this machine and the peers. Without local slots, the sound ones are a majority at all
+    /// times.
     fn add_machines(&mut self, dice: &mut Rng, healthy: bool) {
         let local_slots = [0, 0, 1, 4][dice.usize(..4)];
         self.add_machine(0, local_slots, None);
@@ -286,9 +289,9 @@ impl History {
                 let verdict = (attempt.place.clone(), attempt.is_pass());
                 assert!(self.verdicts.insert(test.0, verdict).is_none());
             }
-            AggregatorMsg::Event(EventKind::Peer(PeerNews {
+            AggregatorMsg::Event(EventKind::Peer(PeerUpdate {
                 peer,
-                part: PeerPart::Out { .. },
+                part: PeerRole::Out { .. },
             })) => {
                 let place = Place::Peer(peer);
                 let mut machines = self.machines.iter_mut();
@@ -304,8 +307,8 @@ impl History {
         }
     }
 
-    /// Checks that each verdict of a discredited machine was reproduced by one that is still in the run, and that none of its
-    /// false failures stands.
+    /// Checks that each verdict of a discredited machine was reproduced by one that is still in the
+    /// run, and that none of its false failures stands.
     fn check_verdicts(&self, seed: u64) {
         for (&test, (place, passes)) in &self.verdicts {
             let is_out = |machine: &Machine| machine.is_out && machine.place == *place;
@@ -367,7 +370,8 @@ fn check_wrong_machines(seeds: impl Iterator<Item = u64> + Clone) {
 
 #[test]
 fn wrong_machines_are_discredited_and_none_of_their_results_counts_unconfirmed() {
-    // In the last two, the verdicts of one machine are audited while another one goes bad, or joins and fails everything.
+    // In the last two, the verdicts of one machine are audited while another one goes bad, or joins
+    // and fails everything.
     check_wrong_machines((0..100).chain([615, 7373]));
 }
 

@@ -48,7 +48,7 @@ fn tests_that_had_not_started_on_lost_peers_are_not_crashes() {
 }
 
 #[test]
-fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
+fn a_peer_with_executor_errors_is_quarantined_and_its_tests_run_elsewhere() {
     let mut run = Run::new();
     run.join(BOB, 3);
     run.find_last(plain(1..=4));
@@ -60,7 +60,10 @@ fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
     run.join(HERE, 2);
     assert!(run.answer(BOB, 2, executor_errors()).notices().is_empty());
     let effects = run.answer(BOB, 3, executor_errors());
-    assert_eq!(effects.notices(), ["bob gets no more tests: no memory"]);
+    assert_eq!(
+        effects.notices(),
+        ["bob is excluded from the run: no memory"]
+    );
     assert!(effects.contains(&stop_order(BOB, true)));
     while !run.tests_at(HERE).is_empty() {
         run.pass(HERE);
@@ -184,7 +187,8 @@ fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
     assert!(run.all.ends_run());
 }
 
-/// Regression: the test was given up at once, although the peer that can run it was only restarting.
+/// Regression: the test was given up at once, although the peer that can run it was only
+/// restarting.
 #[test]
 fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
     let waiting = || {
@@ -210,7 +214,8 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
     assert_eq!(ends, [(true, 0), (true, 1), (true, 1)]);
 }
 
-/// Regression: in a run older than `--infra-wait`, the test was given up before the reserve was dialled.
+/// Regression: in a run older than `--infra-wait`, the test was given up before the reserve was
+/// dialled.
 #[test]
 fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
     let mut run = on_peers(&[1]);

@@ -1,7 +1,8 @@
 //! Tests of the scheduler's core, and the harness for those with fixed sequences of inputs.
 //!
-//! A test drives a [`Run`] and looks at the [`Effects`] of each step. Leases are numbered from 1 in the order in which
-//! the core makes them. `simulation` checks invariants under random inputs, and `efficiency` measures simulated runs.
+//! A test drives a [`Run`] and looks at the [`Effects`] of each step. Leases are numbered from 1 in
+//! the order in which the core makes them. `simulation` checks invariants under random inputs, and
+//! `efficiency` measures simulated runs.
 
 mod assignment;
 mod baseline_ok;
@@ -11,7 +12,7 @@ mod endings;
 mod explanations;
 mod fleet;
 mod losses;
-mod relief;
+mod rebalancing;
 mod reruns;
 mod simulation;
 
@@ -71,7 +72,8 @@ fn grouped(tests: impl IntoIterator<Item = u64>) -> Vec<Entry> {
     tests.into_iter().map(grouped).collect()
 }
 
-/// Returns the result of a test that is expected to pass, and that had this outcome after this many milliseconds.
+/// Returns the result of a test that is expected to pass, and that had this outcome after this many
+/// milliseconds.
 fn judged(outcome: Outcome, millis: u64) -> Box<Judged> {
     let output = Output {
         duration: Duration::from_millis(millis),
@@ -196,7 +198,8 @@ impl Run {
         })
     }
 
-    /// Lets the machine of an executor join as a new executor, as a peer does each time that it comes back.
+    /// Lets the machine of an executor join as a new executor, as a peer does each time that it
+    /// comes back.
     fn join_again(&mut self, machine: ExecutorId, credit: usize) -> ExecutorId {
         self.last_executor.0 += 1;
         self.join_at(place(machine), self.last_executor, credit);

@@ -132,7 +132,8 @@ fn too_many_failures_are_not_run_again_not_even_those_that_waited() {
     assert!(run.all.ends_run());
 }
 
-/// Otherwise, with --max-fail=1 nothing would run again, or the run would go on with hundreds of failures.
+/// Otherwise, with --max-fail=1 nothing would run again, or the run would go on with hundreds of
+/// failures.
 #[test]
 fn those_come_first_that_decide_whether_the_run_goes_on() {
     let mut run = limited(2, false, 5);
@@ -248,7 +249,8 @@ fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
     assert_eq!(run.all.verdicts(), [failed(1).on(ADA)]);
 }
 
-/// Regression: a lost executor's rerun that had just got its verdict was put back, and so leased again.
+/// Regression: a lost executor's rerun that had just got its verdict was put back, and so leased
+/// again.
 #[test]
 fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
     let mut run = with_reruns(
@@ -316,8 +318,9 @@ fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
     assert_eq!(effects.verdicts(), [failed(5)]);
 }
 
-/// Returns a run that stops at two failures. Its executors have these credits, and start each test at once. With
-/// `isolates`, this machine has network namespaces. A test is expected to take as many seconds as its last digit says.
+/// Returns a run that stops at two failures. Its executors have these credits, and start each test
+/// at once. With `isolates`, this machine has network namespaces. A test is expected to take as
+/// many seconds as its last digit says.
 fn with_serial_tests(credits: &[usize], isolates: bool, tests: &[Vec<Entry>]) -> Run {
     let mut run = Run::with(SchedulerOptions {
         confirm_failures: ConfirmFailures::Off,

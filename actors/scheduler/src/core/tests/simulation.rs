@@ -1,5 +1,5 @@
-//! Property tests of the scheduler's core with random inputs: whatever executors do, every test gets exactly one
-//! verdict.
+//! Property tests of the scheduler's core with random inputs: whatever executors do, every test
+//! gets exactly one verdict.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
@@ -331,7 +331,8 @@ impl World {
         );
     }
 
-    /// Whether the run has ended, and each test has its verdict or was given up. An invalid run stops before.
+    /// Whether the run has ended, and each test has its verdict or was given up. An invalid run
+    /// stops before.
     fn is_complete(&self) -> bool {
         self.is_invalid
             || (self.over, self.results.len() as u64) == (Some(self.given_up), self.known)

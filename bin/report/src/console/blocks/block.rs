@@ -1,4 +1,4 @@
-//! The text of one failure: what failed, why, where, and what to do next. Each of these is said once.
+//! Renders one failure: what failed, why, where, and what to do next, without repeating anything.
 
 use std::ops::Range;
 
@@ -21,33 +21,33 @@ use crate::text::stream::{Console, Style};
 
 /// The indentation of the lines below a heading.
 const INDENT: &str = "  ";
-/// The indentation of what a test has printed, and of frames.
+/// The indentation of test output and stack frames.
 const QUOTED: &str = "    ";
-/// What stands for a tab in a line of source.
+/// The replacement for a tab in a source line.
 const TAB: &str = "    ";
 /// The number of lines of source before and after the failing one.
 const SOURCE_CONTEXT: usize = 2;
-/// The most lines of a message, of a stream, and of a difference.
+/// The maximum number of lines shown for a message, a stream or a diff.
 const MAX_LINES: usize = 20;
-/// The most columns of a line that a test has printed.
+/// The maximum width of a line of test output.
 const MAX_COLUMNS: usize = 400;
 
-/// A failure of some modes and variants of one file.
+/// A failure shared by one or more modes and variants of a test file.
 pub(super) struct Block {
-    /// The word that heads the block.
+    /// The label in the block's heading, such as `FAIL`.
     pub(super) verdict: &'static str,
-    /// The attempt that stands for all.
+    /// The attempt that represents the whole block.
     attempt: TestReport,
     names: Vec<TestName>,
-    /// Whether the others would show something else than that attempt.
+    /// Whether the output of the other attempts differs from that of `attempt`.
     outputs_differ: bool,
-    /// Sentences about the attempts and about earlier runs.
+    /// Notes about the attempts and about previous runs.
     notes: Vec<String>,
-    /// The engine's own command.
+    /// The engine's command line.
     command: Option<String>,
 }
 
-/// Returns the word that heads the block of an attempt at the test of `report`.
+/// Returns the heading label for one attempt of the test in `report`.
 pub(super) fn verdict(
     report: &TestReport,
     attempt: &TestReport,
@@ -64,8 +64,9 @@ pub(super) fn verdict(
     }
 }
 
-/// Returns the output of a test that has ended as expected; nothing if it has printed nothing.
-pub(super) fn of_passed(report: &TestReport, context: &Context, console: &Console) -> String {
+/// Formats the output of a test that had its expected result. Returns an empty string if it printed
+/// nothing.
+pub(super) fn passed_output(report: &TestReport, context: &Context, console: &Console) -> String {
     let streams = failure::streams(report, console);
     if streams.is_empty() {
         return streams;
@@ -76,16 +77,20 @@ pub(super) fn of_passed(report: &TestReport, context: &Context, console: &Consol
 }
 
 impl Block {
-    /// Creates the block of an attempt at the test of `report`. `novelty` says whether the failure is new.
+    /// Creates the block for one attempt of the test in `report`. `history_note` describes whether
+    /// the failure is new.
     pub(super) fn new(
         report: &TestReport,
         attempt: &TestReport,
-        novelty: Option<String>,
+        history_note: Option<String>,
         context: &Context,
     ) -> Self {
         let mut notes = notes(attempt);
         if report.refuted.as_deref() == Some(attempt) {
-            notes.push(format!("The outcome was {} only there.", attempt.outcome));
+            notes.push(format!(
+                "The outcome was {} only on that machine.",
+                attempt.outcome
+            ));
         } else if !report.earlier.is_empty() && !report.flaky() {
             let attempts = report.attempts().map(|one| (&one.outcome, &one.place));
             notes.push(format!("Attempts: {}.", joined(attempts)));
@@ -96,9 +101,10 @@ impl Block {
         match attempt.comparison() {
             Some(comparison) => notes.push(format!("Baseline: {comparison}.")),
             None if report.as_expected => {}
-            None => notes.extend(novelty),
+            None => notes.extend(history_note),
         }
-        // This keeps the files of the command, which the record names along with the verdict.
+        // Build the command even if it is not shown: doing so saves the generated files that the
+        // run record refers to.
         let command = attempt
             .case
             .as_ref()
@@ -113,7 +119,7 @@ impl Block {
         }
     }
 
-    /// Adds another mode or variant that has failed alike.
+    /// Adds another mode or variant that failed in the same way.
     pub(super) fn join(
         &mut self,
         report: &TestReport,
@@ -129,14 +135,15 @@ impl Block {
             self.evidence(context, console).text != other.evidence(context, console).text;
         self.names.push(attempt.name.clone());
         self.names.sort();
-        // The first name stands for all, so that the text does not depend on which test has ended first.
+        // Always show the attempt whose name sorts first, so that the output does not depend on
+        // which test finished first.
         if attempt.name < self.attempt.name {
             self.attempt = other.attempt;
             self.command = other.command;
         }
     }
 
-    /// Returns the name of the file's test.
+    /// Returns the test's name without its mode or variant.
     pub(super) fn path(&self) -> String {
         self.attempt.name.path()
     }
@@ -146,25 +153,26 @@ impl Block {
         (self.attempt.name.clone(), self.attempt.attempt)
     }
 
-    /// Returns the lines of the block, and an empty one.
+    /// Renders the block, followed by a blank line.
     pub(super) fn text(&self, context: &Context, console: &Console) -> String {
         let mut lines = self.evidence(context, console);
         if lines.text.lines().count() > 1 {
             lines.add_gap();
         }
         if self.outputs_differ {
-            let note = "Their outputs differ, and this is only that of the first.";
+            let note = "Their outputs differ; only the first is shown.";
             lines.add(INDENT, Style::Plain, note);
         }
         for note in &self.notes {
             lines.add(INDENT, Style::Plain, note);
         }
         if let Some((label, command)) = self.next_step(context) {
-            // A command is never broken, so that it can be copied.
+            // Never wrap a command, so that it can be copied.
             let label = console.styled(Style::Faint, label);
             lines.text.push_str(&format!("{INDENT}{label} {command}\n"));
         }
-        // At a terminal, one can ask for more. A log is all that remains of a job in CI.
+        // At a terminal, the user can rerun for details. In CI only the log survives, so include
+        // the command.
         if let Some(command) = &self.command
             && (context.shows.command || console.columns().is_none())
         {
@@ -174,7 +182,8 @@ impl Block {
         format!("{heading}\n{}\n\n", lines.text.trim_end())
     }
 
-    /// Returns the message, and what supports it: the source or the difference, the frames, and the output.
+    /// Returns the failure message and its supporting details: source excerpt or diff, stack
+    /// frames, and output.
     fn evidence<'a>(&self, context: &Context, console: &'a Console) -> Lines<'a> {
         let mut lines = Lines {
             console,
@@ -201,7 +210,7 @@ impl Block {
 
         let subtests = failure::unexpected_subtests(attempt);
         let is_repeated = match difference {
-            Some(difference) => says_it_all(difference, &message),
+            Some(difference) => makes_message_redundant(difference, &message),
             None => attempt.outcome == Outcome::Fail && !subtests.is_empty(),
         };
         if !is_repeated {
@@ -235,7 +244,7 @@ impl Block {
         if let Some(difference) = difference {
             lines.add_difference(difference, expected_place.map(|place| place.line));
             let judge = attempt.case.as_ref().map(|case| &case.judge);
-            printed.drop_compared(
+            printed.drop_diffed_streams(
                 is_about_stderr(difference),
                 judge.is_some_and(Judge::needs_whole_output),
             );
@@ -248,7 +257,7 @@ impl Block {
             }
             return lines;
         }
-        // The user has asked for the output, which is then shown as it is.
+        // The user requested the output, so show it unfiltered.
         if context.shows.failed {
             lines
                 .text
@@ -268,18 +277,15 @@ impl Block {
             (Outcome::Timeout, Some(case)) => {
                 let limit = case.timeout.as_secs_f64();
                 let why = attempt.why.as_deref().unwrap_or_default();
-                Reason::parse(&why.replacen(
-                    "the time limit",
-                    &format!("the time limit of {limit} s"),
-                    1,
-                ))
+                // The judge's message omits the duration, so insert it.
+                Reason::parse(&why.replacen("timed out", &format!("timed out after {limit} s"), 1))
             }
             (Outcome::Pass, _) => Reason::parse("passed unexpectedly"),
             _ => attempt.reason().unwrap_or_else(|| Reason::parse("failed")),
         }
     }
 
-    /// Returns the command that helps most, with its label.
+    /// Returns the most useful follow-up command, with its label.
     fn next_step(&self, context: &Context) -> Option<(&'static str, String)> {
         let attempt = &self.attempt;
         let case = attempt.case.as_ref()?;
@@ -295,13 +301,14 @@ impl Block {
             _ if !attempt.as_expected && only_differs_from_file(attempt) => {
                 ("To accept it:", &["--update"][..])
             }
-            // The sandbox has no debugger. V8's runner counts an abort as an ordinary failure.
+            // The sandbox has no debugger, so don't suggest one there. V8's runner reports an abort
+            // as an ordinary failure, so check for a signal too.
             outcome if !context.is_sandboxed && (outcome != Outcome::Fail || is_signalled) => {
                 ("Debug:", &["--debugger", "gdb --args"][..])
             }
             _ => ("Debug:", &["--no-capture"][..]),
         };
-        // A debugger takes one test. The other commands may as well run both modes of a file.
+        // A debugger needs exactly one test. The other commands can run both modes of a file.
         let name = if attempt.name.variant == "default" && !options.contains(&"--debugger") {
             typed(&attempt.name.path()).into_owned()
         } else {
@@ -318,7 +325,7 @@ impl Block {
     }
 }
 
-/// Returns the sentences about an attempt's expectation, its files and its machine.
+/// Returns notes about an attempt's expectation, its changed files and the machine it ran on.
 fn notes(attempt: &TestReport) -> Vec<String> {
     let mut notes = Vec::new();
     if let Some(expectation) = attempt.case.as_ref().map(|case| &case.expectation)
@@ -326,7 +333,8 @@ fn notes(attempt: &TestReport) -> Vec<String> {
     {
         let outcomes = failure::names(&expectation.outcomes);
         let rule = expectation.reason.as_deref().unwrap_or_default();
-        // A test that cannot be judged counts against the run even if it is expected to fail.
+        // A test that cannot be judged fails the run even if it is expected to fail, so explain the
+        // apparent contradiction.
         let note = if expectation.allows(attempt.outcome) && !attempt.as_expected {
             format!("Expected {outcomes}, but for another reason. {rule}")
         } else if rule.contains(&outcomes) {
@@ -347,14 +355,15 @@ fn notes(attempt: &TestReport) -> Vec<String> {
         notes.push(format!("Ran on {peer}."));
         if let Some(error) = attempt.output.as_ref().and_then(denial) {
             notes.push(format!(
-                "It got {error}: {PEERS_CONFINE}. --no-network runs it here."
+                "Failed with {error}: {PEERS_CONFINE}. Use --no-network to run it locally."
             ));
         }
     }
     notes
 }
 
-/// Whether a test has failed only because its output is not that of its expected file, which `--update` can write.
+/// Whether a test failed only because its output differs from its expected-output file, which
+/// `--update` can rewrite.
 fn only_differs_from_file(attempt: &TestReport) -> bool {
     attempt.outcome == Outcome::Fail
         && attempt.difference.as_deref().is_some_and(is_from_file)
@@ -363,15 +372,16 @@ fn only_differs_from_file(attempt: &TestReport) -> bool {
             .is_some_and(|reason| is_about_lines(&reason.message))
 }
 
-/// Whether a message only says at which line the output leaves its expected file.
+/// Whether a message only reports the line at which the output diverges from the expected output.
 fn is_about_lines(message: &str) -> bool {
     message.starts_with("line ")
         || message.starts_with("unexpected line ")
         || message.contains(" ends after line ")
 }
 
-/// Whether a message only quotes the start of a difference, and the eye can see what differs there.
-fn says_it_all(difference: &str, message: &str) -> bool {
+/// Whether the diff makes the message redundant: the message only quotes its start, and the change
+/// is plainly visible.
+fn makes_message_redundant(difference: &str, message: &str) -> bool {
     let first = |sign| {
         hunks(difference)
             .find_map(|line| line.strip_prefix(sign))
@@ -382,13 +392,14 @@ fn says_it_all(difference: &str, message: &str) -> bool {
     is_about_lines(message) && is_whole && expected.trim() != actual.trim()
 }
 
-/// Returns the file that a difference names in its second line. The first one is a title.
+/// Returns the file name from the second line of a diff. The first line is a title.
 fn expected_file(difference: &str) -> &str {
     let line = difference.lines().nth(1).unwrap_or_default();
     line.trim_start_matches("--- ")
 }
 
-/// Whether a difference is that from a file, which `--update` can write.
+/// Whether a diff is against an expected-output file, which `--update` can rewrite, rather than
+/// inline comments.
 fn is_from_file(difference: &str) -> bool {
     !expected_file(difference).starts_with(COMMENTS_OF)
 }
@@ -400,7 +411,7 @@ struct Lines<'a> {
 }
 
 impl Lines<'_> {
-    /// Adds a line, broken between words where the terminal ends.
+    /// Adds a line, word-wrapped to the terminal's width.
     fn add(&mut self, indent: &str, style: Style, line: &str) {
         for row in self.console.wrapped(indent, line).lines() {
             self.text.push_str(&self.console.styled(style, row));
@@ -415,7 +426,8 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds the first and the last of some lines that a test has chosen, and says how many are left out.
+    /// Adds lines of test output. If there are too many, replaces the middle with a count of the
+    /// omitted lines.
     fn add_lines<'l>(
         &mut self,
         indent: &str,
@@ -437,7 +449,7 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds a message. Only its first line stands out, and further ones that belong to a diff.
+    /// Adds a message, highlighting its first line and any diff lines.
     fn add_message(&mut self, message: &str) {
         let mut lines = message.lines();
         if let Some(first) = lines.next() {
@@ -446,7 +458,7 @@ impl Lines<'_> {
         self.add_lines(INDENT, lines, style_in_diff);
     }
 
-    /// Adds a row for each of the first subtests, with its message below.
+    /// Adds a row for each of the first `limit` subtests, with its message below.
     fn add_subtests(&mut self, subtests: &[UnexpectedSubtest<'_>], limit: usize) {
         for subtest in subtests.iter().take(limit) {
             let label = untrusted_text(&subtest.label, MAX_COLUMNS);
@@ -468,7 +480,7 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds lines of a test or of a debugger below a title, if there are any.
+    /// Adds test or debugger output under a title, unless it is empty.
     fn add_quoted(&mut self, title: &str, lines: &[String]) {
         if !lines.is_empty() {
             self.add_gap();
@@ -477,7 +489,7 @@ impl Lines<'_> {
         }
     }
 
-    /// Adds `FILE:LINE`, and the lines around it if they are known.
+    /// Adds `FILE:LINE`, and the surrounding source lines if available.
     fn add_source(
         &mut self,
         place: &SourceLine,
@@ -493,8 +505,8 @@ impl Lines<'_> {
             .push_str(&textwrap::indent(&excerpt.unwrap_or_default(), INDENT));
     }
 
-    /// Adds the start of a unified difference. Long runs of like lines are cut, so that both sides are in it. `line` is the first
-    /// one that differs in the expected file.
+    /// Adds the start of a unified diff. Long runs of added or removed lines are truncated so that
+    /// both sides are visible. `line` is the first differing line in the expected-output file.
     fn add_difference(&mut self, difference: &str, line: Option<usize>) {
         let stream = if is_about_stderr(difference) {
             "stderr"
@@ -514,7 +526,8 @@ impl Lines<'_> {
         self.add_gap();
         self.add(INDENT, style, &title);
 
-        // The numbers of a hunk count only the lines that were compared, so they are not those of the file.
+        // Hide hunk headers: they count only the compared lines, so they do not match the file's
+        // line numbers.
         let without_numbers = |line| {
             if str::starts_with(line, "@@") {
                 "..."
@@ -538,7 +551,10 @@ impl Lines<'_> {
             }
         }
         if let more @ 1.. = lines.len() - shown {
-            let note = format!("Left out: {}; --html=FILE has all.", counted(more, "line"));
+            let note = format!(
+                "... and {}; --html=FILE shows all",
+                counted(more, "more line")
+            );
             self.add(QUOTED, Style::Faint, &note);
         }
     }
@@ -552,8 +568,8 @@ fn style_in_diff(line: &str) -> Style {
     }
 }
 
-/// Returns the bytes to mark in a line: the word at `column`, which counts from 1, or else all the code. `original` is the line
-/// before it was laid out as `shown`.
+/// Returns the byte range to underline in a line: the word at the 1-based `column`, or otherwise
+/// all of the code. `original` is the line before it was formatted as `shown`.
 fn marked(original: &str, shown: &str, column: Option<usize>) -> Range<usize> {
     let code = shown.len() - shown.trim_start().len()..shown.len();
     let before = String::from_iter(original.chars().take(column.unwrap_or(1).saturating_sub(1)));
@@ -571,7 +587,8 @@ fn marked(original: &str, shown: &str, column: Option<usize>) -> Range<usize> {
     }
 }
 
-/// Draws a line of source with its neighbours. `None` if the excerpt lacks that line.
+/// Renders a source line with its context. Returns `None` if the excerpt does not contain that
+/// line.
 fn excerpt(
     source: &SourceExcerpt,
     line: usize,
@@ -579,7 +596,7 @@ fn excerpt(
     console: &Console,
 ) -> Option<String> {
     let width = console.columns().unwrap_or(MAX_COLUMNS);
-    // The library cuts no line within the part that is marked.
+    // The renderer never truncates an underlined span, so truncate the lines here.
     let gutter = format!("{INDENT}{} | ", line.saturating_add(SOURCE_CONTEXT)).len();
     let mut lines = Vec::new();
     for line in source.text.split('\n') {
@@ -604,7 +621,7 @@ fn excerpt(
     };
     let group = Group::with_level(Level::ERROR).element(snippet);
     let drawn = renderer.term_width(2 * MAX_COLUMNS).render(&[group]);
-    // The first line has only the gutter, and so has the last one.
+    // Drop the first and last lines if they contain only the gutter.
     let (_, drawn) = drawn.split_once('\n')?;
     let (code, last) = drawn.rsplit_once('\n')?;
     Some(if last.contains('^') {

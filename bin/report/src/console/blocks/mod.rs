@@ -1,8 +1,10 @@
-//! How our own styles show failures: one *block* for each way in which a file has failed, and only a few blocks.
+//! Failure output for Flotilla's native progress styles: one *block* for each distinct way a file
+//! failed, up to a limit.
 //!
-//! A block is held back for a while. Other modes and variants of its file may fail alike and join it, and only the end of a
-//! run tells whether there are few failures, which all get a block, or many, of which a sample is enough. A log is all
-//! that remains of a job in CI, so it gets more blocks than a terminal.
+//! Blocks are buffered for a while, for two reasons. Other modes and variants of the same file may
+//! fail in the same way and be merged into the block. And it is only clear at the end of a run
+//! whether there are few failures (all are shown) or many (a sample is shown). Logs show more
+//! blocks than terminals, since the log is all that survives a CI job.
 
 mod block;
 mod printed;
@@ -24,22 +26,24 @@ use crate::results::failed_tests::{MAX_BLOCKS, heading};
 use crate::results::failure;
 use crate::text::stream::{Console, Style};
 
-/// The number of causes that get a block if there are more failures. The first failure of each verdict gets one too.
+/// The number of causes that are shown when there are many failures. The first failure with each
+/// verdict is shown too.
 const SAMPLED_CAUSES: usize = 3;
-/// How long a block is held back while the run goes on.
+/// How long a block is buffered while the run is in progress.
 const HOLD_TIME: Duration = Duration::from_secs(10);
-/// The most blocks that a log gets, and about the most that are held back.
+/// The maximum number of blocks in a log, and roughly the maximum that are buffered.
 const MAX_HELD: usize = 100;
 
-/// Returns a sentence that says whether a failure is new, if earlier runs tell.
-pub type Novelty = Box<dyn Fn(&TestReport) -> Option<String>>;
+/// A callback that describes whether a failure is new. Returns `None` if the run history is
+/// inconclusive.
+pub type HistoryNote = Box<dyn Fn(&TestReport) -> Option<String>>;
 
-/// The failures of a run, on their way to the console.
+/// Buffers a run's failures and decides which to print, and when.
 pub struct Blocks {
     context: Context,
-    novelty: Novelty,
+    history_note: HistoryNote,
     held: Vec<Held>,
-    /// The key of each failure so far. Failures that would share a block have one key.
+    /// The keys of all failures so far. Failures that would share a block have the same key.
     keys: HashSet<u64>,
     /// The number of failures with each cause.
     causes: HashMap<String, usize>,
@@ -53,21 +57,21 @@ struct Shown {
     cause: Option<String>,
 }
 
-/// A block that is not printed yet.
+/// A block that has not been printed yet.
 struct Held {
     key: u64,
     cause: Option<String>,
-    /// When the test failed, since the run's start.
+    /// When the test failed, relative to the start of the run.
     since: Duration,
     block: Block,
 }
 
 impl Blocks {
-    /// Begins a run without failures.
-    pub fn new(context: Context, novelty: Novelty) -> Self {
+    /// Creates an empty buffer.
+    pub fn new(context: Context, history_note: HistoryNote) -> Self {
         Self {
             context,
-            novelty,
+            history_note,
             held: Vec::new(),
             keys: HashSet::new(),
             causes: HashMap::new(),
@@ -75,7 +79,7 @@ impl Blocks {
         }
     }
 
-    /// Takes an event, and returns the text to print now; mostly none.
+    /// Handles an event and returns the text to print now, which is usually empty.
     pub fn event(&mut self, event: &Event, console: &Console) -> String {
         match &event.kind {
             EventKind::Finished(report) => self.finished(report, event.elapsed, console),
@@ -89,7 +93,8 @@ impl Blocks {
         self.release(console, |blocks, held| {
             let has_waited = status.elapsed.saturating_sub(held.since) >= HOLD_TIME;
             let may_join = |test: &RunningTest| test.name.path() == held.block.path();
-            // Among many failures, only the end of the run tells which causes are the large ones.
+            // With many failures, the most common causes are only known at the end of the run, so
+            // until then only print blocks that show a new verdict.
             let is_due =
                 !blocks.has_shown_verdict(held) || (blocks.are_few() && blocks.is_in_sample(held));
             has_waited && (is_due || blocks.shows_all()) && !status.running.iter().any(may_join)
@@ -100,7 +105,7 @@ impl Blocks {
         let mut causes = BTreeSet::new();
         let mut text = String::new();
         for attempt in report.failed_attempts() {
-            // A failure that a peer's confinement explains has a notice instead.
+            // A failure caused by a peer's sandbox is reported in a notice instead.
             let is_refuted = report.refuted.as_deref() == Some(attempt);
             if is_refuted && attempt.output.as_ref().and_then(denial).is_some() {
                 continue;
@@ -110,12 +115,12 @@ impl Blocks {
             }
         }
         if report.as_expected && self.context.shows.passed {
-            text.push_str(&block::of_passed(report, &self.context, console));
+            text.push_str(&block::passed_output(report, &self.context, console));
         }
         text
     }
 
-    /// Adds an attempt that has failed at the test of `report`. Returns the text to print now.
+    /// Adds a failed attempt of the test in `report`. Returns the text to print now.
     pub(super) fn add(
         &mut self,
         report: &TestReport,
@@ -123,13 +128,15 @@ impl Blocks {
         now: Duration,
         console: &Console,
     ) -> String {
-        // A list of known failures gets no line for a test that could not run.
+        // With `BlockCount::None`, failures go to the list of known failures instead of being
+        // shown. A test that could not run is not added to that list, so it still needs a block.
         if self.context.shows.blocks == BlockCount::None && attempt.output.is_some() {
             return String::new();
         }
         let verdict = block::verdict(report, attempt, &self.context);
         let cause = failure::shared_cause(attempt);
-        // The rounds of one test may each have their own numbers in the message.
+        // The message of a repeated test may contain different numbers in each round, so key it by
+        // cause.
         let way = if self.context.reported.is_repeated() {
             (cause.clone().unwrap_or_default(), None)
         } else {
@@ -149,7 +156,8 @@ impl Blocks {
         let is_new_verdict = !self.held.iter().any(|held| held.block.verdict == verdict);
         let is_new_cause = cause.is_some() && self.size_of(cause.as_ref()) == 1;
         let is_wanted = is_new_cause || self.belongs_in_log(cause.as_ref(), console);
-        // A new cause may turn out to be the largest, so the failures in a log must leave it some room.
+        // A new cause may turn out to be the most common, so reserve space for it even when the
+        // buffer is full.
         let room = if is_new_cause { 2 * MAX_HELD } else { MAX_HELD };
         if is_new_verdict
             || (is_wanted && self.held.len() < room)
@@ -160,7 +168,7 @@ impl Blocks {
                 key,
                 cause,
                 since: now,
-                block: Block::new(report, attempt, (self.novelty)(report), &self.context),
+                block: Block::new(report, attempt, (self.history_note)(report), &self.context),
             });
         }
         if self.shows_all() && self.held.len() >= MAX_HELD {
@@ -169,7 +177,8 @@ impl Blocks {
         String::new()
     }
 
-    /// Adds another mode or variant of a failure. If its block was printed already, returns a line that names it.
+    /// Merges another mode or variant into a failure. If the block was already printed, returns a
+    /// short reference to it.
     fn join(
         &mut self,
         key: u64,
@@ -188,7 +197,7 @@ impl Blocks {
         String::new()
     }
 
-    /// Returns the number of failures with this cause so far; 0 for none.
+    /// Returns the number of failures with this cause so far, or 0 if `cause` is `None`.
     fn size_of(&self, cause: Option<&String>) -> usize {
         cause
             .and_then(|cause| self.causes.get(cause))
@@ -196,7 +205,8 @@ impl Blocks {
             .unwrap_or_default()
     }
 
-    /// Whether this is a log with room for a further block, and no cause explains the failure together with many others.
+    /// Whether the output is a log with room for another block, and the failure's cause is not
+    /// shared by many others.
     fn belongs_in_log(&self, cause: Option<&String>, console: &Console) -> bool {
         console.columns().is_none()
             && self.shown.len() < MAX_HELD
@@ -211,7 +221,7 @@ impl Blocks {
         self.keys.len() <= MAX_BLOCKS
     }
 
-    /// Whether a block would be printed now, however many failures there are.
+    /// Whether a block would be printed now, regardless of the number of failures.
     fn is_in_sample(&self, held: &Held) -> bool {
         let has_room = self.shown.len() < SAMPLED_CAUSES;
         !self.has_shown_verdict(held) || (has_room && !self.has_shown_cause(held))
@@ -239,7 +249,8 @@ impl Blocks {
         let first = self.held.first().map(|held| held.key);
         let is_log = console.columns().is_none();
         let text = self.release(console, |blocks, held| {
-            // The blocks that were printed during the run may all be of small causes.
+            // The blocks printed during the run may all have had rare causes, so make sure the most
+            // common one is shown.
             let stands_for_cause = !blocks.has_shown_cause(held)
                 && (Some(held.key) == first || (is_log && blocks.shown.len() < MAX_HELD));
             stands_for_cause
@@ -257,7 +268,7 @@ impl Blocks {
         format!("{text}{}\n\n", console.styled(Style::Faint, &line))
     }
 
-    /// Returns the text of the blocks that are due, and forgets them.
+    /// Removes the blocks that are due and returns their text.
     fn release(&mut self, console: &Console, is_due: impl Fn(&Self, &Held) -> bool) -> String {
         let mut text = String::new();
         for held in std::mem::take(&mut self.held) {

@@ -1,4 +1,4 @@
-//! Finds out what a failed test's output adds to its message and its line of source.
+//! Filters a failed test's output down to what its message and source line do not already show.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -11,18 +11,19 @@ use regex::Regex;
 use crate::text::format::{clause, counted};
 use crate::text::printable::printable;
 
-/// The most frames that are shown of a native stack.
+/// The maximum number of frames shown for a native stack.
 const MAX_FRAMES: usize = 6;
-/// A shorter text may be part of a message by chance.
+/// The minimum length of a quotation. A shorter string could appear in a message by chance.
 const MIN_QUOTATION: usize = 12;
-/// What stands for a file that was put together for the test, and is gone.
+/// The placeholder for a file that was generated for the test and has since been deleted.
 const SCRATCH_FILE: &str = "(generated file)";
 
-/// What stands for the message between other lines, so that its frames do not seem to belong to the line before.
+/// The placeholder for the message within other output, so that its frames do not seem to belong to
+/// the preceding line.
 const MESSAGE_MARK: &str = "(the message above)";
 
-/// The lines with which shells frame an error, and the frames of harnesses and loaders.
-static FRAMING: LazyLock<Regex> = LazyLock::new(|| {
+/// Boilerplate that shells print around an error, and stack frames of harnesses and loaders.
+static BOILERPLATE: LazyLock<Regex> = LazyLock::new(|| {
     let shells = r"^(?:Thrown:|Stack:.*|Node\.js v.*|Bun v.*|Test262:Uncaught:.*|\w*Error)$";
     let fatal =
         r"^(?:#\s*|# Fatal error in , line 0|#FailureMessage Object: \S*|==== C stack trace =*)$";
@@ -33,18 +34,19 @@ static FRAMING: LazyLock<Regex> = LazyLock::new(|| {
         r"{shells}|{fatal}|^\s*(?:at |\S*@).*(?:{loaders}|{harnesses})"
     ))
 });
-/// A line of source that a shell quotes above a `^`, perhaps below its place.
+/// A source line that a shell quotes above a `^`, optionally preceded by its location.
 static QUOTED_SOURCE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?m)^(?:\S+:\d+\n|(?: *\d+ \| .*\n)*).*\n[ \t]*\^[\^~]*$"));
-/// What repeats an error or follows it without saying more: the properties of Node's AssertionError, and all from a
-/// sanitizer's summary on.
-static AFTERMATH: LazyLock<Regex> = LazyLock::new(|| {
+/// Redundant output after an error: the properties of Node's AssertionError, and everything from a
+/// sanitizer's summary onwards.
+static REDUNDANT_TRAILER: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(r"(?s) \{\n +generatedMessage: .*?\n\}|={20,}\n|\nSUMMARY: \w+Sanitizer.*")
 });
-/// What V8 prints that a debugger's stack says better: its own stack, and its answer to the signal that ends a hang.
+/// V8 output that a debugger's stack trace supersedes: V8's own trace, and its response to the
+/// signal that stops a hung test.
 static SUPERSEDED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?s)(?:==== C stack trace|# d8: Received SIGTERM).*"));
-/// The name of a file that was put together for a test.
+/// The name of a file that was generated for a test.
 static SCRATCH_NAME: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(r"(?:file://)?(?:\$TMPDIR[/\\])?\.flotilla-compiled(?:\.harness)?\.js(?::\d+)*")
 });
@@ -54,18 +56,18 @@ fn constant_regex(pattern: &str) -> Regex {
     Regex::new(pattern).expect("a constant pattern")
 }
 
-/// What a test and a debugger have printed, without the parts that a block has already shown.
+/// The output of a test and a debugger, minus the parts that the block has already shown.
 pub(super) struct Printed<'a> {
     output: &'a Output,
     root: &'a Path,
     stderr: String,
     stdout: String,
-    /// The debugger's text.
+    /// The debugger's output.
     stacks: String,
 }
 
 impl<'a> Printed<'a> {
-    /// Takes all of an output.
+    /// Starts with the complete output.
     pub(super) fn new(output: &'a Output, root: &'a Path) -> Self {
         let stacks = output.stacks().map(|stacks| stacks.text.as_str());
         Self {
@@ -77,9 +79,9 @@ impl<'a> Printed<'a> {
         }
     }
 
-    /// Returns the column that the engine reports with a place, if it does.
+    /// Returns the column that the engine reported for `place`, if any.
     pub(super) fn column(&self, place: &SourceLine) -> Option<usize> {
-        // The harness of mjsunit puts a space between a file and its line.
+        // The mjsunit harness separates the file and the line number with a space.
         let pattern = format!(r"{}[: ]{}:(\d+)", regex::escape(&place.file), place.line);
         let pattern = Regex::new(&pattern).ok()?;
         let found = pattern
@@ -88,8 +90,8 @@ impl<'a> Printed<'a> {
         found[1].parse().ok()
     }
 
-    /// Returns a message with the line breaks that it has in the output, and removes its report there. `has_source` says
-    /// whether the line at `place` is shown.
+    /// Removes a message from the output and returns it with its original line breaks. `has_source`
+    /// is whether the source line at `place` is shown.
     pub(super) fn take_message(
         &mut self,
         message: &str,
@@ -102,7 +104,7 @@ impl<'a> Printed<'a> {
             self.stderr = SUPERSEDED.replace(&self.stderr, "").into_owned();
         }
         for stream in [&mut self.stderr, &mut self.stdout] {
-            *stream = AFTERMATH.replace_all(stream, "").into_owned();
+            *stream = REDUNDANT_TRAILER.replace_all(stream, "").into_owned();
             if let Some(pattern) = report_pattern(&message) {
                 let found = pattern.captures(stream).map(|found| found[1].to_owned());
                 shown = shown.or(found);
@@ -119,7 +121,8 @@ impl<'a> Printed<'a> {
                 .strip_prefix(&[MESSAGE_MARK])
                 .unwrap_or(&lines)
                 .join("\n");
-            // A host may report an error that the shell then prints again, with the further lines of its message.
+            // A host may report an error that the shell then prints again. Keep only the second
+            // copy of the rest of a multi-line message.
             if let Some((first, second)) = stream.split_once(&format!("\n{MESSAGE_MARK}\n"))
                 && second.starts_with(first)
             {
@@ -129,7 +132,7 @@ impl<'a> Printed<'a> {
         shown.unwrap_or_else(|| self.without_top_frames(message))
     }
 
-    /// Cuts ` in f, called by g` off the message of a crash, since its frames are shown.
+    /// Strips ` in f, called by g` from a crash message, since the frames are shown separately.
     fn without_top_frames(&self, mut message: String) -> String {
         if let Some(top) = self.frames().find_map(|frame| frame.function)
             && let Some(start) = message.find(&format!(" in {top}"))
@@ -144,13 +147,13 @@ impl<'a> Printed<'a> {
         lines.filter_map(NativeFrame::parse)
     }
 
-    /// Whether a native stack says where the test was.
+    /// Whether any native stack frame has a source location.
     pub(super) fn has_frames(&self) -> bool {
         self.frames().any(|frame| frame.place.is_some())
     }
 
-    /// Forgets what a difference is about: one of the streams, or both.
-    pub(super) fn drop_compared(&mut self, is_stderr: bool, is_both: bool) {
+    /// Discards the streams that a diff already covers.
+    pub(super) fn drop_diffed_streams(&mut self, is_stderr: bool, is_both: bool) {
         if is_stderr || is_both {
             self.stderr.clear();
         }
@@ -159,9 +162,10 @@ impl<'a> Printed<'a> {
         }
     }
 
-    /// Returns the top frames that a debugger has found, or else why it has found none.
+    /// Returns the top frames found by the debugger, or its explanation if it found none.
     pub(super) fn stacks(&self) -> Vec<String> {
-        // gdb lists the main thread last. Of several processes, the youngest is first.
+        // gdb lists the main thread last, so skip ahead to it. If there are several processes, this
+        // finds the newest, which is listed first.
         let main = self.stacks.find("\nThread 1 ").unwrap_or(0);
         let lines = self.stacks[main..].lines();
         let frames = Vec::from_iter(
@@ -192,7 +196,7 @@ impl<'a> Printed<'a> {
                 " bytes",
             );
             let lines = with_short_stacks(text);
-            // The callers of the failing line need no title.
+            // A plain stack trace needs no title.
             if cut.is_empty() && lines.iter().all(|line| line.starts_with("at ")) {
                 return (String::new(), lines);
             }
@@ -201,7 +205,7 @@ impl<'a> Printed<'a> {
     }
 }
 
-/// Returns the text of a stream, fit to show.
+/// Returns a captured stream as printable text.
 fn text_of(captured: &Captured) -> String {
     let (head, tail) = captured.parts();
     let head = printable(head, false);
@@ -211,7 +215,7 @@ fn text_of(captured: &Captured) -> String {
     }
 }
 
-/// Makes the paths in a text relative to the root, and hides those of scratch files.
+/// Makes the paths in `text` relative to `root`, and hides the paths of scratch files.
 pub(super) fn relative(text: &str, root: &Path) -> String {
     let text = without_scratch_paths(text);
     let text = SCRATCH_NAME.replace_all(&text, SCRATCH_FILE);
@@ -223,9 +227,10 @@ pub(super) fn relative(text: &str, root: &Path) -> String {
         .replace(&root, "")
 }
 
-/// Returns a pattern for the lines that have a message, whose words may be on several. Its group is the message.
+/// Returns a pattern that matches the lines containing `message`, which may span several lines.
+/// Group 1 captures the message.
 fn report_pattern(message: &str) -> Option<Regex> {
-    // A message that was cut goes on to the end of its line.
+    // A truncated message extends to the end of its line.
     let (whole, rest) = match message.strip_suffix("...") {
         Some(start) => (start, ".*"),
         None => (message, ""),
@@ -237,19 +242,20 @@ fn report_pattern(message: &str) -> Option<Regex> {
     Regex::new(&format!(r"(?m)^.*?({}{rest}).*$", words.join(r"\s+"))).ok()
 }
 
-/// Whether a line says something that a message and its place do not.
+/// Whether a line adds information beyond the message and its location.
 fn adds_to(line: &str, message: &str, place: Option<&SourceLine>) -> bool {
-    if line.trim().is_empty() || FRAMING.is_match(line) {
+    if line.trim().is_empty() || BOILERPLATE.is_match(line) {
         return false;
     }
-    // A judge may quote an error within its own words, without what a shell puts before it.
+    // A judge's message may quote an error without the shell's prefix, so ignore the prefix when
+    // comparing.
     let (_, after_label) = line.split_once(": ").unwrap_or(("", line));
     if after_label.len() >= MIN_QUOTATION && message.contains(after_label) {
         return false;
     }
     let is_script_frame = line.trim_start().starts_with("at ") || line.contains('@');
     let names_place = place.is_some_and(|place| {
-        // The harness of mjsunit puts a space between a file and its line.
+        // The mjsunit harness separates the file and the line number with a space.
         let line = line.replace(&format!("{} ", place.file), &format!("{}:", place.file));
         let after = line.split_once(&place.to_string()).map(|(_, after)| after);
         after.is_some_and(|after| !after.starts_with(|next: char| next.is_ascii_digit()))
@@ -261,7 +267,7 @@ fn is_frame(line: &str) -> bool {
     NativeFrame::parse(line).is_some()
 }
 
-/// Returns the lines of a text, with only the top of each native stack.
+/// Splits `text` into lines, keeping only the top of each native stack.
 fn with_short_stacks(text: &str) -> Vec<String> {
     let mut lines = Vec::new();
     let mut frames = Vec::new();
@@ -280,7 +286,8 @@ fn with_short_stacks(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// Formats the top of a stack: `at lre_exec  libregexp.c:3419`. Frames that only deliver a crash are left out.
+/// Formats the top of a stack: `at lre_exec  libregexp.c:3419`. Omits frames that only raise the
+/// crash.
 fn frame_lines(frames: &[NativeFrame]) -> Vec<String> {
     let named = frames
         .iter()

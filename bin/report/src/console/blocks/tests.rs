@@ -167,7 +167,7 @@ fn a_shared_block_says_that_its_tests_printed_other_things() {
     for stderr in ["sloppy detail", "strict detail"] {
         fail(&mut blocks, failure("a", "broken", stderr));
     }
-    assert!(end(&mut blocks).contains("only that of the first"));
+    assert!(end(&mut blocks).contains("only the first is shown"));
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! The default style on a terminal: a bar with counts and the time left, and below it the running tests.
+//! The default style on a terminal: a progress bar with counts and the time remaining, above the
+//! running tests.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -18,19 +19,20 @@ use crate::text::terminal;
 pub struct Bar {
     console: Console,
     blocks: Blocks,
-    /// The verdict and the name of the last test that has failed. Its block may come much later.
+    /// The verdict and name of the most recent failure, whose block may be printed much later.
     latest_failure: Option<String>,
     frame: Frame,
     estimate: Estimate,
     sending: Sending,
-    /// The numbers of columns and rows of the terminal.
+    /// Returns the terminal's size in columns and rows.
     size: fn() -> (usize, usize),
     /// Whether the bar may be drawn now.
     shown: fn() -> bool,
 }
 
 impl Bar {
-    /// Creates a bar on standard output, which is a terminal. In the background, only whole lines are written.
+    /// Creates a bar on stdout, which must be a terminal. While the process is in the background,
+    /// only whole lines are written.
     pub fn new(console: Console, blocks: Blocks) -> Self {
         Self {
             shown: terminal::in_foreground,
@@ -89,7 +91,7 @@ impl Reporter for Bar {
                 self.latest_failure = Some(format!("{} {}", report.verdict(), report.name));
             }
             EventKind::Pausing | EventKind::RunFinished(_) => self.erase(),
-            // All else is shown with the next tick.
+            // Everything else is shown on the next tick.
             _ => {}
         }
         let blocks = self.blocks.event(event, &self.console);
@@ -124,33 +126,34 @@ impl Reporter for Bar {
 
 /// The number of terminal rows per running test that is shown.
 const ROWS_PER_TEST: usize = 6;
-/// Below this number of columns there is no bar, and running tests are named without their peer.
+/// Below this width, the bar is hidden and running tests are listed without their peer.
 const NARROW: usize = 60;
-/// Below this number of columns, failures are shown rather than the time, and tests without their variant.
+/// Below this width, the clock is dropped to make room for failures, and tests are listed without
+/// their variant.
 const VERY_NARROW: usize = 30;
 /// The maximum width of the bar, without its brackets.
-const BAR: usize = 20;
+const MAX_BAR_WIDTH: usize = 20;
 
-/// What is drawn.
+/// The state that the bar displays.
 pub struct BarState<'a> {
     /// The state of the run.
     pub status: &'a RunStatus,
-    /// The time that the rest of the run takes, if it is known.
+    /// The estimated time remaining, if known.
     pub left: Option<Duration>,
-    /// The transfer of inputs that is in progress, as a line.
+    /// A line describing the input transfer in progress.
     pub sending: Option<String>,
-    /// The verdict and the name of the last test that has failed.
+    /// The verdict and name of the most recent failure.
     pub latest_failure: Option<&'a str>,
 }
 
-/// Returns the lines for a terminal of this size, the first with the counts, then one for each of the tests that have
-/// been running longest. Each is shorter than the width. `styled` colours a text.
+/// Returns the lines for a terminal of the given size: the counts, then the longest-running tests.
+/// Each line is shorter than the width. `styled` applies colours.
 fn bar_lines(
     state: &BarState<'_>,
     (columns, rows): (usize, usize),
     styled: impl Fn(Style, &str) -> String,
 ) -> Vec<String> {
-    // In the last column, terminals differ in where the cursor is afterwards.
+    // Avoid the last column: terminals disagree on where the cursor ends up after it.
     let room = columns.saturating_sub(1).max(1);
     let RunStatus {
         elapsed, running, ..
@@ -169,7 +172,7 @@ fn bar_lines(
         let failure = printable(failure.as_bytes(), false);
         lines.push(styled(Style::Bad, &shortened(&failure, room)));
     }
-    // The name of a peer is its own.
+    // A peer chooses its own name, so sanitise it.
     let sending = state
         .sending
         .as_ref()
@@ -178,7 +181,8 @@ fn bar_lines(
     lines
 }
 
-/// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, without what does not fit.
+/// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, omitting the parts that do
+/// not fit.
 fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> String) -> String {
     let RunStatus {
         elapsed,
@@ -197,7 +201,7 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> Str
     };
     let mut width = line.len();
     if room + 1 >= NARROW {
-        let whole = (room / 6).min(BAR);
+        let whole = (room / 6).min(MAX_BAR_WIDTH);
         let full = (whole as u64 * finished)
             .checked_div(all.max(finished))
             .unwrap_or(0) as usize;
@@ -257,18 +261,18 @@ fn named(test: &RunningTest, elapsed: Duration, room: usize) -> String {
     )
 }
 
-/// The lines that are drawn now.
+/// The lines currently on screen.
 ///
-/// The cursor always stands at the beginning of the first one. A terminal that wraps lines anew when its width changes
-/// keeps it there, so that whatever follows can be overwritten without knowing how many rows it takes.
+/// The cursor always rests at the start of the first line. A terminal that reflows on resize keeps
+/// it there, so everything after it can be overwritten without knowing how many rows it occupies.
 #[derive(Debug, Default)]
 pub struct Frame {
     lines: Vec<String>,
 }
 
 impl Frame {
-    /// Returns the text that draws these lines in place of the ones before; empty if they are the same. Each must be
-    /// shorter than the terminal's width.
+    /// Returns the text that replaces the current lines with `lines`, or an empty string if nothing
+    /// changed. Each line must be shorter than the terminal's width.
     pub fn draw(&mut self, lines: Vec<String>) -> String {
         if lines == self.lines {
             return String::new();
@@ -282,7 +286,7 @@ impl Frame {
         let Some(below) = self.lines.len().checked_sub(1) else {
             return String::new();
         };
-        // Each line is overwritten, and then the rest of it erased: the other way round it would flicker.
+        // Overwrite each line before erasing its remainder. Erasing first would flicker.
         let mut text = format!("\r{}\x1b[K\x1b[J\r", self.lines.join("\x1b[K\r\n"));
         if below > 0 {
             // Writing to a `String` cannot fail.
@@ -300,25 +304,25 @@ impl Frame {
         }
     }
 
-    /// Forgets the lines: they are erased, or belong to the past of a terminal that others use now.
+    /// Forgets the lines, because they were erased or another process now owns the terminal.
     pub fn forget(&mut self) {
         self.lines.clear();
     }
 }
 
-/// An estimate from the pace so far. It is made anew with each verdict. Until the next one it only falls, so that a test
-/// that hangs does not make it grow.
+/// Estimates the time remaining from the throughput so far. The estimate is recomputed on each
+/// verdict and only counts down in between, so a hanging test does not make it grow.
 #[derive(Debug, Default)]
 struct Estimate {
     /// The number of verdicts at the last estimate.
     finished: u64,
-    /// When the run would end, as time since its start.
+    /// The estimated end of the run, relative to its start.
     end: Duration,
 }
 
 impl Estimate {
-    /// Returns the time left. `None` if nothing is known: before the first verdict, while tests are listed, and once the
-    /// run takes longer than estimated.
+    /// Returns the time remaining. Returns `None` before the first verdict, while tests are still
+    /// being listed, and once the estimate is exceeded.
     pub fn left(&mut self, elapsed: Duration, stats: &RunStats) -> Option<Duration> {
         let finished = stats.counts.finished();
         if !stats.listing_complete || finished == 0 {

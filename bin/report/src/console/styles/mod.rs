@@ -1,6 +1,7 @@
-//! The styles of `-p`: how the progress of a run looks. Each run has one, and each style shows failures as well.
+//! The progress styles selected by `-p`. A run uses exactly one, which also prints its failures.
 //!
-//! This file has [`Plain`], the default without a terminal, and what all styles share: the lines about running tests, transfers and an early end.
+//! This file contains [`Plain`], the default when there is no terminal, and the messages that all
+//! styles share: running tests, transfers and early stops.
 
 pub mod bar;
 pub mod v8;
@@ -16,21 +17,21 @@ use crate::text::format::{clause, clock, seconds};
 use crate::text::printable::printable;
 use crate::text::stream::Console;
 
-/// Number of lines that are shown of the output of a running test.
+/// The number of output lines shown for a running test.
 const LINES: usize = 5;
 
-/// Formats `SLOW mjsunit/hangs (default) on bob: running for 20.0 s, time limit 60 s`.
+/// Formats `SLOW mjsunit/hangs (default) on bob: running for 20.0 s, timeout 60 s`.
 pub fn slow_line(test: &RunningTest, elapsed: Duration) -> String {
     let time = seconds(elapsed.saturating_sub(test.since));
     format!(
-        "SLOW {}: running for {time}, time limit {} s",
+        "SLOW {}: running for {time}, timeout {} s",
         placed(test),
         test.timeout.as_secs_f64()
     )
 }
 
-/// Formats `32 of 400 tests, 2 failed, 1 passed unexpectedly, 4 running`. Counts of zero are left out, except that of
-/// failures.
+/// Formats `32 of 400 tests, 2 failed, 1 passed unexpectedly, 4 running`. Omits zero counts, except
+/// for failures.
 fn counts_line(stats: &RunStats) -> String {
     let RunStats {
         listed,
@@ -55,7 +56,8 @@ fn counts_line(stats: &RunStats) -> String {
     text
 }
 
-/// Returns the text that every style prints for this event: an early end, the answer to a key, or a notice.
+/// Returns the text that every style prints for this event: an early stop, the response to a key
+/// press, or a notice.
 pub fn message(event: &Event) -> Option<String> {
     match &event.kind {
         EventKind::Stopping(reason) => Some(stop_announcement(*reason).to_owned()),
@@ -65,7 +67,7 @@ pub fn message(event: &Event) -> Option<String> {
     }
 }
 
-/// Returns the answer to what the user asked for, without a newline at its end.
+/// Returns the response to a key press, without a trailing newline.
 fn answer_to_key(asked: &Asked, event: &Event) -> String {
     match asked {
         Asked::Counts => format!("{} {}", clock(event.elapsed), counts_line(&event.stats)),
@@ -74,7 +76,7 @@ fn answer_to_key(asked: &Asked, event: &Event) -> String {
         }
         Asked::Running(tests) => {
             let mut lines = vec![match tests.len() {
-                0 => "No test is running.".to_owned(),
+                0 => "No tests are running.".to_owned(),
                 1 => "1 test is running:".to_owned(),
                 many => format!("{many} tests are running:"),
             }];
@@ -96,10 +98,11 @@ fn placed(test: &RunningTest) -> String {
     format!("{}{}", test.name, clause(" on ", test.place.peer(), ""))
 }
 
-/// Returns the last lines of an output. What it contains cannot forge other lines or act on the terminal.
+/// Returns the last lines of a test's output, sanitised so that they cannot spoof other lines or
+/// control the terminal.
 fn latest(output: Option<&[u8]>) -> Vec<String> {
     let Some(output) = output else {
-        return vec!["(peers send the output when the test has ended)".into()];
+        return vec!["(peers send output only when a test finishes)".into()];
     };
     let output = output.trim_ascii_end();
     if output.is_empty() {
@@ -132,8 +135,8 @@ impl Sending {
         }
     }
 
-    /// Formats `sending inputs to 10.0.0.7: 12 of 40 MB`, or a line for several peers. `None` if no transfer is in
-    /// progress.
+    /// Formats `sending inputs to 10.0.0.7: 12 of 40 MB`, or a line for several peers. `None` if no
+    /// transfer is in progress.
     pub fn line(&self) -> Option<String> {
         let sent: u64 = self.peers.values().map(|(sent, _)| sent).sum();
         let total: u64 = self.peers.values().map(|(_, total)| total).sum();
@@ -146,11 +149,12 @@ impl Sending {
     }
 }
 
-/// Minimum time between two lines of counts.
-const EVERY: Duration = Duration::from_secs(10);
-/// The time between them grows with the run, up to this.
+/// The minimum interval between progress lines.
+const MIN_INTERVAL: Duration = Duration::from_secs(10);
+/// The maximum interval between progress lines. The interval grows to this limit as the run goes
+/// on.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
-/// The most slow tests that are named.
+/// The maximum number of slow tests reported.
 const MAX_SLOW: usize = 3;
 
 /// A reporter that prints plain lines.
@@ -158,9 +162,9 @@ pub struct Plain {
     console: Console,
     blocks: Blocks,
     sending: Sending,
-    /// When the last line about transfers was written, since the run's start.
+    /// When the last transfer line was written, relative to the start of the run.
     sent: Option<Duration>,
-    /// When the last line of counts was written, since the run's start.
+    /// When the last progress line was written, relative to the start of the run.
     last: Duration,
     /// The number of slow tests so far.
     slow: usize,
@@ -182,7 +186,7 @@ impl Plain {
         }
     }
 
-    /// Makes this the style `none`, which prints nothing while tests pass.
+    /// Switches to the `none` style, which prints nothing while tests pass.
     #[must_use]
     pub fn without_progress(self) -> Self {
         Self {
@@ -207,10 +211,11 @@ impl Reporter for Plain {
                 self.console.line(&slow_line(test, event.elapsed));
             }
             EventKind::Sending { .. } => {
-                // The first line is written at once: the event comes only after a transfer has lasted a second.
+                // Print the first line immediately: the event is only sent once a transfer has
+                // lasted a second.
                 if self
                     .sent
-                    .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= EVERY)
+                    .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= MIN_INTERVAL)
                     && let Some(line) = self.sending.line()
                 {
                     self.sent = Some(event.elapsed);
@@ -228,7 +233,7 @@ impl Reporter for Plain {
     fn tick(&mut self, status: &RunStatus) {
         let blocks = self.blocks.tick(status, &self.console);
         self.console.write(blocks.as_bytes());
-        let silence = self.last.clamp(EVERY, MAX_SILENCE);
+        let silence = self.last.clamp(MIN_INTERVAL, MAX_SILENCE);
         if self.shows_progress && status.elapsed.saturating_sub(self.last) >= silence {
             self.last = status.elapsed;
             self.console.line(&counts_line(&status.stats));
@@ -265,9 +270,9 @@ mod tests {
         let shown = |place| slow_line(&test("hangs", place), Duration::from_millis(23_040));
         assert_eq!(
             shown(Place::Local),
-            "SLOW own/hangs (default): running for 20.0 s, time limit 60 s"
+            "SLOW own/hangs (default): running for 20.0 s, timeout 60 s"
         );
-        let remote = "SLOW own/hangs (default) on bob: running for 20.0 s, time limit 60 s";
+        let remote = "SLOW own/hangs (default) on bob: running for 20.0 s, timeout 60 s";
         assert_eq!(shown(Place::Peer("bob".into())), remote);
     }
 
@@ -310,9 +315,9 @@ mod tests {
         01:12 own/is-silent (default)
              (no output so far)
         01:12 own/is-remote (default) on bob
-             (peers send the output when the test has ended)
+             (peers send output only when a test finishes)
         ");
-        assert_eq!(shown(Asked::Running(Vec::new())), "No test is running.");
+        assert_eq!(shown(Asked::Running(Vec::new())), "No tests are running.");
         let counts = "01:15 7 of 400 or more tests, 2 failed, 1 passed unexpectedly, 3 running";
         assert_eq!(shown(Asked::Counts), counts);
     }

@@ -1,8 +1,9 @@
-//! The styles of V8's own runner.
+//! The progress styles of V8's upstream runner.
 //!
 //! - `mono` and `color` rewrite one status line for every test.
 //! - `dots` prints one character per test, fifty per line, and the failures at the end.
-//! - `verbose` prints one line per test; `ci` prints little, but keeps a bot from assuming that the run hangs.
+//! - `verbose` prints one line per test; `ci` prints little, but keeps a bot from assuming that the
+//!   run hangs.
 //! - `stream` prints verdict and name, without the stray `s` that V8 prints after the name.
 
 use std::time::Duration;
@@ -107,7 +108,7 @@ impl Reporter for Compact {
                     self.status(event, &line);
                 }
             }
-            // The shell writes its prompt where the line was.
+            // Clear the status line, since the user's shell is about to print its prompt there.
             EventKind::Pausing => self.print(b""),
             _ => {}
         }
@@ -170,18 +171,20 @@ const VERBOSE_SILENCE: Duration = Duration::from_secs(30);
 /// After this long without a line, `ci` prints the time.
 const CI_SILENCE: Duration = Duration::from_secs(60);
 
-/// A reporter that prints one line per test, or a sign of life every minute, and the failures at the end.
+/// A reporter that prints one line per test, or a heartbeat every minute, and the failures at the
+/// end.
 pub struct Verbose {
     console: Console,
     context: Context,
     quiet: bool,
-    /// When the last line was written, since the run's start.
+    /// When the last line was written, relative to the start of the run.
     last: Duration,
     failures: Vec<u8>,
 }
 
 impl Verbose {
-    /// Creates a reporter that writes to `console`. If `quiet` is true, its style is `ci`.
+    /// Creates a reporter that writes to `console`. `quiet` selects the `ci` style instead of
+    /// `verbose`.
     pub fn new(console: Console, context: Context, quiet: bool) -> Self {
         Self {
             console,
@@ -247,9 +250,10 @@ impl Reporter for Verbose {
     }
 }
 
-/// Formats `mjsunit/a default: pass`, as V8 does, but with XFAIL for an expected failure and XPASS for an unexpected
-/// pass. A test that skipped itself has its reason, and the processes that a test left behind are named. A test that ran
-/// several times has all attempts, as in V8 since 9.3: `mjsunit/a default: FAIL PASS`.
+/// Formats `mjsunit/a default: pass` like V8, but with XFAIL for a known failure and XPASS for an
+/// unexpected pass. Appends the reason if the test skipped itself, and any processes it leaked. A
+/// test that ran several times lists all attempts, as in V8 since 9.3: `mjsunit/a default: FAIL
+/// PASS`.
 fn verbose_line(report: &TestReport) -> String {
     let verdict =
         if report.outcome == Outcome::Pass && report.as_expected && report.earlier.is_empty() {
@@ -278,12 +282,13 @@ fn verbose_line(report: &TestReport) -> String {
 /// A reporter that prints a verdict and a name per line.
 pub struct Stream {
     console: Console,
-    /// Given if the output of tests is to be shown, which V8 does not do.
+    /// Set if test output should be shown, which V8 does not do.
     context: Option<Context>,
 }
 
 impl Stream {
-    /// Creates a reporter that writes to `console`. With a `context`, it also shows the output of tests.
+    /// Creates a reporter that writes to `console`. With a `context`, it also shows the output of
+    /// tests.
     pub fn new(console: Console, context: Option<Context>) -> Self {
         Self { console, context }
     }

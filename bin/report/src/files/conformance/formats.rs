@@ -1,4 +1,4 @@
-//! The scores of a run as Markdown, as JSON, as a page and as a badge.
+//! Renders a run's scores as Markdown, JSON, an HTML page and a badge.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -15,25 +15,25 @@ use crate::text::format::{clause, sentence, time};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
-/// The style of the page.
+/// The page's stylesheet.
 const STYLE: &str = concat!(
     include_str!("../../../../assets/base.css"),
     include_str!("page.css")
 );
-/// The levels of directories on the page, where they are folded.
+/// The directory depth on the page, where directories are collapsible.
 const PAGE_DEPTH: usize = 4;
-/// The levels of directories in the other formats.
+/// The directory depth in the other formats.
 const TABLE_DEPTH: usize = 2;
 /// The width of the bars on the console.
 const BAR_COLUMNS: u64 = 20;
-/// The rule of [`Scores::features`], for readers.
+/// A user-facing explanation of [`Scores::features`].
 const FEATURE_RULE: &str =
-    "A file is left out of a feature if it needs another one that is wholly missing.";
+    "A feature's score excludes files that also need another, entirely missing feature.";
 
 /// The rows of a table: a name and its score.
 type Rows = Vec<(String, Score)>;
 
-/// The scores of a run, with what a reader must know about it.
+/// A run's scores, with the context needed to interpret them.
 pub struct ScoreCard<'a> {
     /// The scores.
     pub scores: &'a Scores,
@@ -43,7 +43,7 @@ pub struct ScoreCard<'a> {
     pub started: SystemTime,
     /// What was tested.
     pub versions: &'a Versions,
-    /// Why the scores may not cover all tests, if so.
+    /// The reason why the scores may not cover all tests, if any.
     pub partial: Option<String>,
     /// How the run ended.
     pub conclusion: Conclusion,
@@ -90,7 +90,7 @@ impl ScoreCard<'_> {
         format!("Date: {date} UTC. Engine version: {engine}. Suite revision: {suite}.")
     }
 
-    /// Returns what the scores do not show: that tests are missing, or that the run was red although none failed.
+    /// Returns a warning if tests are missing, or if the run failed even though no test did.
     fn warning(&self) -> Option<String> {
         let ending = || sentence(&on_one_line(&self.conclusion.to_string()));
         match &self.partial {
@@ -141,7 +141,7 @@ impl ScoreCard<'_> {
         format!("{document:#}\n")
     }
 
-    /// Returns an HTML page that needs neither scripts nor other files.
+    /// Returns a self-contained HTML page without scripts.
     pub fn page(&self) -> String {
         let tree = Vec::from_iter(self.scores.directories(PAGE_DEPTH));
         let lists = [
@@ -192,7 +192,7 @@ impl ScoreCard<'_> {
     pub fn badge(&self) -> String {
         let label = self.scores.suite();
         let score = self.score();
-        // An image cannot measure its text. A character of this font is about 7 pixels wide.
+        // The text cannot be measured here, so estimate its width at 7 pixels per character.
         let [left, right] = [label, &score].map(|text| 7 * text.len() + 10);
         let colour = if self.partial.is_some() {
             "#8a5700"
@@ -273,14 +273,14 @@ pub fn editions(scores: &Scores) -> Rows {
         .collect()
 }
 
-/// Returns the rows of the features. An engine that lacks a feature passes its tests that expect an error, so such a score is
-/// marked.
+/// Returns the rows of the features. An engine that lacks a feature still passes its negative
+/// tests, so such scores are flagged.
 pub fn features(scores: &Scores) -> Rows {
     let working = scores.working_features();
     let mut rows = Rows::new();
     for (name, score) in scores.features() {
-        let is_doubtful = score.passed > 0 && !working.contains(name);
-        let mark = if is_doubtful {
+        let only_negatives_pass = score.passed > 0 && !working.contains(name);
+        let mark = if only_negatives_pass {
             " (only negative tests pass)"
         } else {
             ""
@@ -311,7 +311,7 @@ fn tables(scores: &Scores) -> Vec<String> {
     tables
 }
 
-/// Returns the Markdown that shows a line of text as it is.
+/// Escapes a line of text for Markdown.
 fn escaped(line: &str) -> String {
     let mut text = String::new();
     for letter in line.chars() {
@@ -330,7 +330,7 @@ fn table(title: &str, rows: &Rows) -> String {
             .map(|(name, score)| (escaped(&untrusted_text(name, SHORT)), score)),
     );
     let widths = rows.iter().map(|(name, _)| name.chars().count());
-    // One long name in a record must not widen all rows.
+    // Cap the width, so that one very long name in a record does not widen all rows.
     let width = widths.fold(title.len(), usize::max).min(100);
     let mut text = format!("| {title:<width$} | passed |  files |         | skipped |\n");
     text.push_str(&format!(
@@ -352,7 +352,7 @@ fn table(title: &str, rows: &Rows) -> String {
     text
 }
 
-/// Renders directories, each followed by those below it, as a tree that the reader unfolds.
+/// Renders directories, each followed by its descendants, as a collapsible tree.
 fn branches(directories: &[(Vec<&str>, Score)]) -> Markup {
     let level = directories.first().map_or(0, |(path, _)| path.len());
     let groups = directories.chunk_by(|_, (next, _)| next.len() > level);
@@ -402,7 +402,7 @@ mod tests {
 
     #[test]
     fn markdown_has_the_score_in_its_title() {
-        assert_snapshot!(card(&sample(), Some("the run selected only built-ins")).markdown());
+        assert_snapshot!(card(&sample(), Some("the selection was: built-ins")).markdown());
     }
 
     #[test]

@@ -1,6 +1,8 @@
-//! How many tests an engine passes. Printed at the end of a run, and written by `--conformance`.
+//! Conformance scores: how many tests an engine passes. Printed at the end of a run, and written by
+//! `--conformance`.
 //!
-//! [`scores`] counts, and [`formats`] presents the counts as Markdown, JSON, a page and a badge.
+//! [`scores`] computes the scores, and [`formats`] renders them as Markdown, JSON, a page and a
+//! badge.
 
 mod formats;
 mod scores;
@@ -20,17 +22,17 @@ use crate::record::Versions;
 use crate::results::context::Context;
 use crate::text::stream::Console;
 
-/// A whole suite with more files than this has its scores printed without a request.
+/// Scores are printed by default for a complete suite with more files than this.
 const MIN_FILES_FOR_TABLES: u64 = 1000;
 
-/// A reporter that counts conformance during the run.
+/// A reporter that computes conformance scores during the run.
 pub struct Conformance {
-    /// `None` if no tables may be printed.
+    /// The console for the score tables, or `None` if they must not be printed.
     console: Option<Console>,
     files: Vec<ReportFile>,
     scorer: Scorer,
     cases: Arc<dyn Cases>,
-    /// What chose the tests, if they may not be all.
+    /// The test selection, if it may not cover the whole suite.
     selection: Option<String>,
     /// The file name of the engine.
     engine: String,
@@ -39,13 +41,14 @@ pub struct Conformance {
     versions: Versions,
     /// Whether any test has finished.
     has_results: bool,
-    /// Whether the run has ended. Its end comes again if the conclusion changes, and only the files follow that.
+    /// Whether the run has finished. `RunFinished` is sent again if the conclusion changes, and
+    /// then only the files are updated.
     has_ended: bool,
 }
 
 impl Conformance {
-    /// Creates a reporter that prints to `console` and writes `files`, each in the format that its name ends in: `.json`,
-    /// `.html`, `.svg`, or else Markdown. `cases` names the tests that are skipped.
+    /// Creates a reporter that prints to `console` and writes `files`. The extension selects the
+    /// format: `.json`, `.html`, `.svg`, or otherwise Markdown. `cases` provides the skipped tests.
     pub fn new(
         console: Option<Console>,
         files: Vec<ReportFile>,
@@ -74,7 +77,8 @@ impl Conformance {
 
     fn end(&mut self, end: &RunEnd) {
         let is_first_end = !std::mem::replace(&mut self.has_ended, true);
-        // A run that broke before its first result says nothing about the engine, least of all 0 %.
+        // A run that failed before its first result says nothing about the engine, so don't report
+        // 0 %.
         if is_first_end && self.has_results {
             self.scorer.note_skipped(&*self.cases);
         }
@@ -83,7 +87,7 @@ impl Conformance {
         let only = self
             .selection
             .as_ref()
-            .map(|selection| format!("the run selected only {selection}"));
+            .map(|selection| format!("the selection was: {selection}"));
         let card = ScoreCard {
             scores,
             engine: &self.engine,
@@ -95,7 +99,7 @@ impl Conformance {
         let count = scores.total().tests;
         let is_wanted =
             !self.files.is_empty() || (card.partial.is_none() && count > MIN_FILES_FOR_TABLES);
-        // The summary says all about a single file.
+        // For a single file, the summary line is enough.
         if let Some(console) = &mut self.console
             && is_first_end
             && is_wanted
@@ -105,11 +109,11 @@ impl Conformance {
             console.write(text.as_bytes());
         }
         for file in &self.files {
-            let text = if file.is_called("json") {
+            let text = if file.has_extension("json") {
                 card.json()
-            } else if file.is_called("html") {
+            } else if file.has_extension("html") {
                 card.page()
-            } else if file.is_called("svg") {
+            } else if file.has_extension("svg") {
                 card.badge()
             } else {
                 card.markdown()

@@ -18,16 +18,18 @@ pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
 /// The points of a file that passes entirely.
 const FULL_POINTS: u64 = 1_000_000_000;
 
-/// The numbers of some test files.
+/// Pass and skip counts for a set of test files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Score {
-    /// The files of which all runs passed.
+    /// The number of files whose runs all passed.
     pub passed: u64,
-    /// The files that were skipped in some mode, and failed in none.
+    /// The number of files that were skipped in some mode and failed in none.
     pub skipped: u64,
-    /// All files, the skipped ones too: to skip a test must not improve the score.
+    /// The number of files, including skipped ones, so that skipping a test cannot improve the
+    /// score.
     pub tests: u64,
-    /// The sum of the files' points. Only a file with subtests can get a part of [`FULL_POINTS`].
+    /// The sum of the files' points. Only a file with subtests can earn a fraction of
+    /// [`FULL_POINTS`].
     #[serde(serialize_with = "in_files")]
     points: u64,
 }
@@ -55,7 +57,7 @@ impl Score {
         self.tests - self.passed - self.skipped
     }
 
-    /// Returns the percentage, rounded down to a tenth: only if all tests pass it is 100.
+    /// Returns the percentage, rounded down to a tenth so that 100 means that every test passes.
     pub fn percent(self) -> String {
         if self.tests == 0 {
             return "no score".into();
@@ -70,7 +72,8 @@ fn points_of(subtests: &Subtests) -> u64 {
     let passes = |subtest: &&Subtest| subtest.status == SubtestStatus::Pass;
     let passed = subtests.named().filter(passes).count() as u64;
     let mut all = subtests.named().count() as u64;
-    // After an error of the harness, further subtests may never have been created.
+    // A harness error may have prevented further subtests from being created, so don't award full
+    // points.
     if passed == all && !subtests.is_complete() || all == 0 {
         all += 1;
     }
@@ -80,7 +83,7 @@ fn points_of(subtests: &Subtests) -> u64 {
     }
 }
 
-/// How a file did. Of its runs, such as the strict and the sloppy one, the worst counts.
+/// A file's result: the worst of its runs, such as the strict and the sloppy one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum FileResult {
     Passed,
@@ -90,13 +93,13 @@ enum FileResult {
 
 #[derive(Debug)]
 struct ScoredFile {
-    /// The file's directory, or its module of Node.js.
+    /// The file's directory, or its Node.js module.
     directory: String,
     edition: Edition,
     features: Vec<String>,
     is_negative: bool,
     result: FileResult,
-    /// The points of the worst run of each of its variants in WPT's sense, such as `?1-10`; never empty.
+    /// The points of the worst run of each WPT variant, such as `?1-10`. Never empty.
     points: BTreeMap<String, u64>,
 }
 
@@ -104,9 +107,11 @@ struct ScoredFile {
 #[derive(Debug, Default)]
 pub struct Scores {
     files: BTreeMap<String, ScoredFile>,
-    /// The `.window.js` and `.worker.js` files of WPT. Hosts choose whether to run them, so they are not among the others.
-    of_other_scopes: BTreeMap<String, ScoredFile>,
-    /// What is counted. Only test262 has editions and features, and Node.js has modules in place of directories.
+    /// WPT's `.window.js` and `.worker.js` files. They are optional for hosts, so they are scored
+    /// separately.
+    other_scope_files: BTreeMap<String, ScoredFile>,
+    /// The scoring method. Only test262 has editions and features, and Node.js uses modules instead
+    /// of directories.
     pub scoring: Scoring,
 }
 
@@ -120,11 +125,11 @@ impl Scores {
         }
     }
 
-    /// Returns how the score is computed, for readers.
+    /// Returns a user-facing explanation of how the score is computed.
     pub fn rule(&self) -> &'static str {
         match self.scoring {
             Scoring::BySubtest => {
-                "The score is the mean over the .any.js files of the share of their subtests that pass. A file that crashes or is \
+                "The score is the mean subtest pass rate of the .any.js files. A file that crashes or is \
                  skipped scores 0."
             }
             _ => "A skipped file counts as not passed.",
@@ -134,7 +139,7 @@ impl Scores {
     /// Returns the scores of WPT's `.window.js` and `.worker.js` files.
     pub fn other_scopes(&self) -> Vec<(String, Score)> {
         let mut scores: BTreeMap<String, Score> = BTreeMap::new();
-        for (name, file) in &self.of_other_scopes {
+        for (name, file) in &self.other_scope_files {
             let scope = name.rsplit('.').next().unwrap_or_default();
             scores.entry(format!(".{scope}.js")).or_default().add(file);
         }
@@ -150,8 +155,8 @@ impl Scores {
         total
     }
 
-    /// Returns the score of each directory down to this depth, with all that is below it. The keys are the parts of paths,
-    /// so that each directory comes right before its own.
+    /// Returns the recursive score of each directory down to `depth`. The keys are path components,
+    /// so each directory sorts directly before its subdirectories.
     pub fn directories(&self, depth: usize) -> BTreeMap<Vec<&str>, Score> {
         let mut scores: BTreeMap<Vec<&str>, Score> = BTreeMap::new();
         for file in self.files.values() {
@@ -176,8 +181,9 @@ impl Scores {
         scores
     }
 
-    /// Returns the scores of the features. A file counts for a feature unless it needs another one that is wholly missing:
-    /// a test of Temporal that uses a BigInt says nothing about BigInt on an engine without Temporal.
+    /// Returns the score of each feature. A file is excluded from a feature if it also needs
+    /// another feature that is entirely missing: a Temporal test that uses a BigInt says nothing
+    /// about BigInt on an engine without Temporal.
     pub fn features(&self) -> BTreeMap<&str, Score> {
         let missing = self.missing_features();
         let mut scores: BTreeMap<&str, Score> = BTreeMap::new();
@@ -193,7 +199,7 @@ impl Scores {
         scores
     }
 
-    /// Returns the features of which a file passes that expects no error.
+    /// Returns the features for which at least one non-negative test passes.
     pub fn working_features(&self) -> BTreeSet<&str> {
         let mut features = BTreeSet::new();
         for file in self.files.values() {
@@ -204,8 +210,8 @@ impl Scores {
         features
     }
 
-    /// Returns the features of which no file passes. One whose files all need a larger missing feature is not among them,
-    /// since that explains the failures.
+    /// Returns the features for which no file passes. Excludes a feature if all of its files also
+    /// need a larger missing feature, which explains their failure.
     fn missing_features(&self) -> BTreeSet<&str> {
         let mut files_of: BTreeMap<&str, Vec<&ScoredFile>> = BTreeMap::new();
         for file in self.files.values() {
@@ -232,10 +238,10 @@ impl Scores {
     }
 }
 
-/// Counts the verdicts of a run by the labels of their tests.
+/// Accumulates a run's verdicts into scores, grouped by the tests' labels.
 pub struct Scorer {
     lookup: Lookup,
-    /// Sorted.
+    /// The features that are not yet part of the standard, in sorted order.
     proposed: Vec<String>,
     scores: Scores,
 }
@@ -268,7 +274,7 @@ impl Scorer {
         }
     }
 
-    /// Counts a verdict. Only the engine's outcome counts, whatever the expectation is.
+    /// Records a verdict. Only the actual outcome matters, not the expectation.
     pub fn note(&mut self, report: &TestReport) {
         let result = match report.outcome {
             Outcome::Pass => FileResult::Passed,
@@ -283,27 +289,29 @@ impl Scorer {
         self.add(&report.name, (self.lookup)(report.test), result, points);
     }
 
-    /// Counts the tests that a run has skipped, once it has ended.
+    /// Records the tests that the run skipped. Call this after the run has finished.
     pub fn note_skipped(&mut self, cases: &dyn Cases) {
         for test in cases.skipped_tests() {
             self.add(&test.name, test.labels, FileResult::Skipped, 0);
         }
     }
 
-    /// Counts one run of a test. One that cannot be read has no labels.
+    /// Records one run of a test. A test that cannot be read has no labels.
     fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult, points: u64) {
         let is_of_suite = match self.scores.scoring {
-            // Pages have no labels. They are for browsers, so they say nothing about a runtime.
+            // Ignore WPT's HTML pages, which are skipped and have no labels. They target browsers,
+            // so they say nothing about a runtime.
             Scoring::BySubtest => {
                 name.suite == WPT && (labels.is_some() || result != FileResult::Skipped)
             }
             _ => name.suite == TEST262,
         };
         let labels = labels.unwrap_or_default();
-        // The query of a variant may have slashes.
+        // Split off the variant first, since its query string may contain slashes.
         let (path, variant) = split_variant(&name.name);
         let (key, directory) = if self.scores.scoring == Scoring::ByModule {
-            // Node has tests of one name in several suites, and as both script and module.
+            // In Node, the same test name can occur in several suites, and as both script and
+            // module, so key the file by its full name.
             let module = if labels.area.is_empty() {
                 &name.suite
             } else {
@@ -326,7 +334,7 @@ impl Scorer {
             intl: directory.starts_with("intl402"),
         };
         let files = match self.scores.scoring {
-            Scoring::BySubtest if !path.ends_with(".any") => &mut self.scores.of_other_scopes,
+            Scoring::BySubtest if !path.ends_with(".any") => &mut self.scores.other_scope_files,
             _ => &mut self.scores.files,
         };
         let file = files.entry(key).or_insert_with(|| ScoredFile {

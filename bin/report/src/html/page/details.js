@@ -1,4 +1,4 @@
-// All that is known of one test: attempts, outputs, difference, command.
+// The details of one test: attempts, output, diff and command.
 
 function details(test, action) {
   const evidence = data.evidence[test.index] ?? [];
@@ -22,9 +22,9 @@ function details(test, action) {
       hasFailed &&
       h(
         "p.muted",
-        "Too many tests failed for this file to hold all outputs and reasons. ",
+        "Too many tests failed to include every output and reason in this report. ",
         h("code", "runner runs replay --show-output=failed"),
-        " has them.",
+        " shows them.",
       ),
     evidence.map((attempt, index) =>
       evidence.length === 1
@@ -73,7 +73,7 @@ async function copyBlock({ target }) {
     await navigator.clipboard.writeText(text.textContent);
     target.textContent = "Copied";
   } catch {
-    // A page that came by plain HTTP has no clipboard.
+    // The clipboard is unavailable on pages served over plain HTTP.
     getSelection().selectAllChildren(text);
     target.textContent = "Selected";
   }
@@ -92,13 +92,13 @@ function differenceLines(difference) {
     .trimEnd()
     .split("\n")
     .map((line, index) => {
-      // The first two lines name the files.
+      // The first two lines are the file names.
       const tone = index < 2 ? "neutral" : { "+": "good", "-": "bad", "@": "neutral" }[line[0]];
       return h(tone ? `span.line.toned.${tone}` : "span.line", line);
     });
 }
 
-/** Shows the eight basic colours of terminals, in shades that are readable here. Other styles are dropped. */
+/** Renders the eight basic terminal colours in readable shades. Other styles are dropped. */
 function coloured(text) {
   let colour = 0;
   return text.split(/\x1b\[([\d;:]*)m/).map((part, index) => {

@@ -1,8 +1,8 @@
-// Making elements, and how numbers read. Text only ever becomes text nodes: the page's policy forbids innerHTML.
+// DOM helpers and number formatting. Strings only become text nodes: the content security policy forbids innerHTML.
 
 /**
- * Makes an element: h("p.note.bad", {title: "x", onclick}, "text", child, [more]).
- * The attributes may be left out. Children that are null, undefined, false or "" are skipped.
+ * Creates an element: h("p.note.bad", {title: "x", onclick}, "text", child, [more]).
+ * The attributes are optional. Children that are null, undefined, false or "" are skipped.
  */
 function h(selector, ...children) {
   const [tag, ...classes] = selector.split(".");
@@ -17,7 +17,7 @@ function h(selector, ...children) {
   return fill(element, children);
 }
 
-/** Replaces the children of an element, by the rules of h(). */
+/** Replaces the children of an element, following the same rules as h(). */
 function fill(element, ...children) {
   element.replaceChildren(...children.flat(Infinity).filter((child) => child || child === 0));
   return element;
@@ -28,7 +28,7 @@ const sum = (items, value) => items.reduce((total, item) => total + value(item),
 const number = (count) => String(count).replace(/\B(?=(\d{3})+$)/g, ",");
 const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 
-/** "0.4 ms", "12 ms", "1.25 s", "3 min 20 s". All times of the page are microseconds. */
+/** "0.4 ms", "12 ms", "1.25 s", "3 min 20 s". All times on the page are in microseconds. */
 function duration(micros) {
   if (micros < 9_950) return `${(micros / 1e3).toFixed(1)} ms`;
   if (micros < 999_500) return `${Math.round(micros / 1e3)} ms`;
@@ -37,17 +37,17 @@ function duration(micros) {
   return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
 }
 
-/** A bar that is filled to a fraction. It only repeats a number beside it. */
+/** A bar filled to a fraction. Hidden from screen readers, since it repeats the number next to it. */
 function meter(fraction) {
   return h("span.meter", { "aria-hidden": true }, h("span", { style: { width: `${100 * fraction}%` } }));
 }
 
-/** Lets the lines of a path break after its slashes. */
+/** Allows a path to wrap after its slashes. */
 function breakable(path) {
   return path.split(/(?<=\/)/).map((part) => [part, h("wbr")]);
 }
 
-/** Keeps the lines of a command from breaking at the hyphens of its options. */
+/** Prevents a command from wrapping at the hyphens in its options. */
 function wholeWords(command) {
   return command.split(/(?<!\S)('?-[\w-]{1,32})/).map((part, index) => (index % 2 ? h("span.option", part) : part));
 }
@@ -63,7 +63,7 @@ function searchField(value, oninput) {
   });
 }
 
-/** Returns a function that tells whether a text has all words of a query, in any case. */
+/** Returns a predicate that checks whether a string contains every word of the query, ignoring case. */
 function matcher(query) {
   const words = query.toLowerCase().split(/\s+/);
   return (text) => {
@@ -72,7 +72,7 @@ function matcher(query) {
   };
 }
 
-/** Returns a handler of keydown for a table of keys. It leaves the browser's own shortcuts alone. */
+/** Returns a keydown handler for a map of keys to actions. Ignores the browser's own shortcuts. */
 function keys(actions) {
   return (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey || !Object.hasOwn(actions, event.key)) return;
@@ -81,7 +81,7 @@ function keys(actions) {
   };
 }
 
-/** The address of a view in a state, such as #tests?q=array. */
+/** The URL fragment for a view and its state, such as #tests?q=array. */
 function address(view, state) {
   return `#${view}?${new URLSearchParams(Object.entries(state).filter(([, value]) => (value ?? "") !== ""))}`;
 }

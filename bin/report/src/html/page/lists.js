@@ -1,11 +1,11 @@
-// Lists of tests with a search, and the details of the selected one beside them.
+// Searchable test lists, with the details of the selected test alongside.
 
 /** The height of a row, in pixels. */
 const ROW = 3.5 * parseFloat(getComputedStyle(document.documentElement).fontSize);
-/** Firefox lays out nothing that is higher than 17 million pixels. */
+/** Firefox cannot lay out elements taller than 17 million pixels. */
 const MAX_ROWS = Math.floor(17e6 / ROW);
 
-/** A list box that has elements only for the rows in sight. */
+/** A list box that only creates elements for the visible rows. */
 class VirtualList {
   #items = [];
   #selected = 0;
@@ -53,10 +53,10 @@ class VirtualList {
   #draw() {
     const spare = 5;
     const first = Math.max(0, Math.floor(this.element.scrollTop / ROW) - spare);
-    const inSight = this.#items.slice(first, first + Math.ceil(this.element.clientHeight / ROW) + 2 * spare);
+    const visible = this.#items.slice(first, first + Math.ceil(this.element.clientHeight / ROW) + 2 * spare);
     fill(
       this.#rows,
-      inSight.map((item, offset) => {
+      visible.map((item, offset) => {
         const index = first + offset;
         return h(
           "div.row",
@@ -79,7 +79,7 @@ class VirtualList {
 const withOthers = (row) => [row, ...(row.others ?? [])];
 const countOf = (rows) => sum(rows, (row) => withOthers(row).length);
 
-/** Removes `FILE:LINE: ` from a reason. A row has the test's name already, and would have no room for the message. */
+/** Removes `FILE:LINE: ` from a reason. The row already shows the test's name, and needs the space for the message. */
 const withoutPlace = (reason) => reason?.replace(/^\S+:\d+: (uncaught )?/, "");
 
 function testRow(test) {
@@ -138,7 +138,7 @@ function explorer(view, groups) {
   update(view.state.test);
 }
 
-/** The number of causes that are listed above the failures. The choice beside the search has all. */
+/** The number of causes that are listed above the failures. The dropdown next to the search field lists all of them. */
 const MAX_CAUSES = 5;
 
 /** Returns the view of the failures in these categories, grouped by their cause, the largest group first. */
@@ -157,7 +157,7 @@ function failuresView(categories) {
   };
 }
 
-/** Returns a row for each file. It stands for the first of its variants, and has the rest as `others`. */
+/** Returns one row per file: its first variant, with the remaining ones in `others`. */
 function inRows(tests) {
   const files = Map.groupBy(tests, (test) => test.directory + test.file);
   return [...files.values()].map(([first, ...others]) => ({ ...first, others }));

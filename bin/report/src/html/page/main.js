@@ -1,10 +1,10 @@
-// The verdict at the top, and the tabs. The address holds the view and its state, so it can be passed on.
+// The headline and the tabs. The URL holds the current view and its state, so that it can be shared.
 
 const FAILURES = Object.keys(CATEGORIES).filter((key) => CATEGORIES[key].tone === "bad");
 const failures = sum(FAILURES, (key) => data.counts[key]);
 const anyRan = machines.some((machine) => machine.slots.length > 0);
 
-/** The views that have something to show. The first one is open at the start. */
+/** The views that have something to show. The first one is the default. */
 const VIEWS = [
   data.matrix && { key: "matrix", title: "Configurations", show: matrixView },
   failures > 0 && {
@@ -38,9 +38,14 @@ function overview() {
   const present = Object.entries(CATEGORIES)
     .map(([key, category]) => ({ key, count: data.counts[key], ...category }))
     .filter(({ count }) => count > 0);
-  const link = ({ key, tone, count, label }) =>
-    h(`a.key.${tone}`, { href: address("tests", { only: key }) }, h("strong", number(count)), ` ${label}`);
-  // The facts of a matrix are those of its first configuration.
+  const link = ({ key, tone, count, label, singular = label }) =>
+    h(
+      `a.key.${tone}`,
+      { href: address("tests", { only: key }) },
+      h("strong", number(count)),
+      ` ${count === 1 ? singular : label}`,
+    );
+  // For a matrix, the facts only describe its first configuration.
   const engines = (data.matrix ? [] : data.facts).filter(([name]) => name === "Engine").map(([, engine]) => engine);
   const { tone, text } = data.headline;
   return [
@@ -63,7 +68,7 @@ const main = h("main.wrap.stack", { tabindex: -1 });
 let closing = new AbortController();
 let replacing;
 
-/** Replaces the address once the user pauses: browsers stop pages that do so as often as a key repeats. */
+/** Updates the URL after a short delay. Browsers throttle pages that do so on every key repeat. */
 function replaceAddress(hash) {
   const before = location.hash;
   clearTimeout(replacing);
@@ -76,7 +81,7 @@ function route() {
   tabs.forEach((tab, index) => {
     tab.ariaCurrent = VIEWS[index] === current ? "page" : null;
   });
-  // The link that was followed is about to vanish.
+  // The focused link is about to be removed, so move the focus.
   if (main.contains(document.activeElement)) main.focus();
   closing.abort();
   closing = new AbortController();

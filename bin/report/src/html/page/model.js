@@ -1,4 +1,4 @@
-// The run, unpacked from the rows that data.rs writes.
+// The run's data, unpacked from the rows that html/mod.rs writes.
 
 const data = JSON.parse(document.getElementById("data").textContent);
 
@@ -6,12 +6,12 @@ const data = JSON.parse(document.getElementById("data").textContent);
 const CATEGORIES = {
   failed: { label: "failed", tone: "bad" },
   unexpected_pass: { label: "passed unexpectedly", tone: "bad" },
-  infra_error: { label: "could not be finished", tone: "bad" },
+  infra_error: { label: "could not be run", tone: "bad" },
   flaky: { label: "flaky", tone: "warn" },
   passed: { label: "passed", tone: "good" },
-  expected_failure: { label: "failed as expected", tone: "known" },
+  expected_failure: { label: "known failures", singular: "known failure", tone: "known" },
   skipped: { label: "skipped", tone: "neutral" },
-  not_run: { label: "without a verdict", tone: "neutral" },
+  not_run: { label: "without a result", tone: "neutral" },
 };
 
 function toneOf(verdict) {
@@ -23,7 +23,7 @@ function toneOf(verdict) {
 const badge = (verdict) => h(`span.badge.${toneOf(verdict)}`, verdict || "NONE");
 const fullName = (test) => test.directory + test.file + (test.variant && ` (${test.variant})`);
 
-/** A test's path on one line. If there is no room, its beginning is cut: the end tells tests apart. */
+/** A test's path on one line. Truncated at the start if necessary, since the end distinguishes tests. */
 function shortName(test) {
   return h(
     "span.name",
@@ -46,7 +46,7 @@ const tests = data.tests.map((row, index) => ({
   time: 0,
 }));
 
-/** Each machine has slots, and each slot the spans of its attempts in the order of time. */
+/** Each machine has slots, and each slot holds the spans of its attempts in chronological order. */
 const machines = data.machines.map((machine) => ({
   ...machine,
   slots: machine.slots.map((rows, slot) => {

@@ -1,7 +1,7 @@
-// Painting the timeline. A scene is {from, to, rowHeight, found, selected}: the times at its edges, the set of
-// tests that the search found (or null), and a span (or undefined).
+// Draws the timeline. A scene is {from, to, rowHeight, found, selected}: the visible time range, the set of
+// tests that match the search (or null), and the selected span (or undefined).
 
-/** Narrower spans are not painted one by one: each pixel shows how much of its time they fill. */
+/** Narrower spans are not drawn individually. Instead, each pixel is shaded by how much of it they cover. */
 const NARROWEST = 3;
 
 /** Returns the index of the first span of a slot that ends at or after a time. */
@@ -22,8 +22,8 @@ function standsOut(span, scene) {
     : span.tone === "bad" || span.tone === "warn" || !span.verdict;
 }
 
-/** Clears a canvas, and returns the tools to paint a scene on it. */
-function easel(canvas, scene) {
+/** Clears a canvas, and returns helpers for drawing a scene on it. */
+function prepareCanvas(canvas, scene) {
   const { clientWidth: width, clientHeight: height } = canvas;
   canvas.width = width * devicePixelRatio;
   canvas.height = height * devicePixelRatio;
@@ -56,7 +56,7 @@ function easel(canvas, scene) {
 }
 
 function paintAxis(canvas, scene) {
-  const { x, box, label, width, height } = easel(canvas, scene);
+  const { x, box, label, width, height } = prepareCanvas(canvas, scene);
   const least = ((scene.to - scene.from) * 70) / width;
   const [unit, name] = least > 50e6 ? [60e6, "min"] : scene.to > 1e6 ? [1e6, "s"] : [1e3, "ms"];
   const power = 10 ** Math.floor(Math.log10(least / unit));
@@ -74,7 +74,7 @@ function paintAxis(canvas, scene) {
 }
 
 function paintMachine(canvas, machine, scene) {
-  const tools = easel(canvas, scene);
+  const tools = prepareCanvas(canvas, scene);
   const { x, box, label, width, height } = tools;
   for (let top = 0; top < height; top += scene.rowHeight) box("sunken", 0, top, width, scene.rowHeight - 2);
   for (const { start, end, text } of machine.marks.filter((mark) => mark.kind === "transfer")) {
@@ -99,12 +99,12 @@ function paintSlot({ pen, x, box, label, colour, width }, spans, top, scene) {
   const filled = new Float32Array(width);
   const tones = [];
   const onTop = [];
-  const inSight = spans.slice(firstFrom(spans, scene.from), firstFrom(spans, scene.to) + 1);
-  for (const span of inSight) {
+  const visible = spans.slice(firstFrom(spans, scene.from), firstFrom(spans, scene.to) + 1);
+  for (const span of visible) {
     const left = x(span.start);
     const right = x(span.end);
     if (standsOut(span, scene)) {
-      // One for each pixel is enough.
+      // One span per pixel is enough.
       if (onTop.length === 0 || right - x(onTop.at(-1).end) >= 1) onTop.push(span);
     } else if (right - left >= NARROWEST) {
       paint(span, faded);
@@ -116,7 +116,7 @@ function paintSlot({ pen, x, box, label, colour, width }, spans, top, scene) {
       }
     }
   }
-  // With few shades, most neighbours are alike and make one box.
+  // Quantise the shades, so that most neighbouring pixels match and can be drawn as one box.
   const shades = filled.map((part) => clamp(Math.round(part * 5) / 5, 0.2, 1));
   for (let left = 0, right = 1; left < width; right++) {
     if (right < width && tones[right] === tones[left] && shades[right] === shades[left]) continue;
@@ -124,7 +124,7 @@ function paintSlot({ pen, x, box, label, colour, width }, spans, top, scene) {
     left = right;
   }
   for (const span of onTop) paint(span, 1);
-  if (inSight.includes(scene.selected)) {
+  if (visible.includes(scene.selected)) {
     const { start, end } = scene.selected;
     pen.strokeStyle = colour("text");
     pen.lineWidth = 2;

@@ -1,8 +1,8 @@
-// The views that are tables: the slowest tests and directories, the score, and tests against configurations.
+// The table views: the slowest tests and directories, the score, and the configuration matrix.
 
 /**
  * A card with a table that shows its first rows, and more on request.
- * A column is {title, cell, rank}; a click on its title sorts by `rank`, the highest first, and the next one undoes that.
+ * A column is {title, cell, rank}; clicking its title toggles sorting by `rank`, highest first.
  */
 function tableCard(title, columns, items) {
   let shown = 20;

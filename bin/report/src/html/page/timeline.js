@@ -1,6 +1,6 @@
 // The timeline: one row for each job slot of each machine, with zoom, search and selection.
 
-/** The least time in sight. */
+/** The shortest time range that can be shown. */
 const SHORTEST = 1000;
 
 class Timeline {
@@ -29,7 +29,7 @@ class Timeline {
       view.element,
       h("div.card.flush", this.#tools(), chart, timelineLegend()),
       this.#pane,
-      happenings(),
+      eventsCard(),
       this.#tip,
       this.#spoken,
     );
@@ -133,7 +133,7 @@ class Timeline {
     canvas.addEventListener(
       "wheel",
       (event) => {
-        // A pinch on a touchpad comes as the wheel with Ctrl. The wheel alone scrolls the page.
+        // A touchpad pinch arrives as a wheel event with Ctrl. The wheel alone scrolls the page.
         if (event.ctrlKey || event.metaKey)
           this.#zoom(Math.exp(clamp(event.deltaY, -40, 40) / 100), timeAt(event));
         else if (Math.abs(event.deltaX) > Math.abs(event.deltaY))
@@ -145,7 +145,7 @@ class Timeline {
     );
   }
 
-  /** Of the spans within reach of a time, returns the one that is seen there. */
+  /** Returns the span that is drawn at a time, or within `reach` of it. */
   #spanNear(spans, time, reach) {
     const near = spans
       .slice(firstFrom(spans, time - reach), firstFrom(spans, time + reach) + 1)
@@ -177,7 +177,7 @@ class Timeline {
     });
   }
 
-  /** Shows a stretch of time, or the nearest one within the run. */
+  /** Shows a time range, clamped to the run. */
   #show(from, length) {
     const scene = this.#scene;
     const possible = clamp(length, SHORTEST, this.#length);
@@ -187,7 +187,7 @@ class Timeline {
     this.#repaint();
   }
 
-  /** Multiplies the time in sight. The time `fixed` stays in its place; without one, the selection moves to the middle. */
+  /** Scales the visible time range around the time `fixed`, or otherwise centres it on the selection. */
   #zoom(factor, fixed) {
     const { from, to, selected } = this.#scene;
     const { start, end } =
@@ -248,7 +248,7 @@ class Timeline {
     const isFound = (test) => test.spans.length > 0 && matches(`${fullName(test)} ${test.verdict}`);
     const found = query ? new Set(tests.filter(isFound)) : null;
     this.#scene.found = found;
-    fill(this.#status, found && counted(found.size, "test"), found?.size > 0 && "; Enter goes to the next");
+    fill(this.#status, found && counted(found.size, "test"), found?.size > 0 && "; Enter jumps to the next");
     this.#repaint();
   }
 
@@ -274,7 +274,7 @@ function timelineLegend() {
     good: "passed",
     bad: "unexpected",
     warn: "flaky",
-    known: "failed as expected",
+    known: "known failure",
     neutral: "skipped or not counted",
   };
   const ofPeers = machines.length > 1 && { transfer: "joining", loss: "left the run" };
@@ -287,13 +287,13 @@ function timelineLegend() {
     h(
       "p",
       { id: "timeline-help" },
-      "Click a test or use the arrow keys. Zoom with + and −, a double click, or Ctrl and the wheel. Drag to move.",
+      "Click a test or use the arrow keys. Zoom with + and −, a double click, or Ctrl+scroll. Drag to pan.",
     ),
   );
 }
 
-/** What happened to the machines, in the order of time. */
-function happenings() {
+/** A table of what happened to the machines, in chronological order. */
+function eventsCard() {
   const marks = machines
     .flatMap(({ name, marks }) => marks.map((mark) => ({ name, ...mark })))
     .sort((a, b) => a.end - b.end);

@@ -1,11 +1,12 @@
-//! The lines of an event log. Other programs read them, so they have types of their own. The conversions name every
-//! field of the runner's types: if one of those changes, this module does not compile until somebody has decided what
-//! that means for the log.
+//! The serialised form of the event log. Other programs read the log, so it has its own types. The
+//! conversions destructure every field of the runner's types, so changing one of those breaks the
+//! build until someone decides how the change affects the log.
 //!
-//! Within a major [version](run::FormatVersion), only add: optional fields, types of lines, and words. The comments on types
-//! and fields become the descriptions in conf/schemas/events.schema.json.
+//! Within a major [version](run::FormatVersion), only additions are allowed: optional fields, line
+//! types and enum values. The doc comments on types and fields become the descriptions in
+//! conf/schemas/events.schema.json.
 
-/// Declares objects of the log. Optional fields are left out if they are empty, zero or false.
+/// Declares the log's objects. Optional fields are omitted if they are empty, zero or false.
 macro_rules! forms {
     ($(
         $(#[$meta:meta])* struct $name:ident { $($(#[$doc:meta])* $field:ident: $ty:ty,)* }
@@ -26,8 +27,8 @@ macro_rules! forms {
     )*};
 }
 
-/// Converts in both directions between a type of the runner and a form with the same fields. All fields are named, so a
-/// new one on either side does not compile.
+/// Converts in both directions between a runner type and a form with the same fields. Adding a
+/// field to only one side is a compile error.
 macro_rules! same_fields {
     ($own:ident, $form:ident { $($field:ident),* }) => {
         impl From<$own> for $form {
@@ -59,16 +60,16 @@ use test::{
     EmptyForm, NoticeForm, PeerForm, PlacedForm, ResultForm, SendingForm, SlowForm, StartedForm,
 };
 
-/// Whether an optional field is left out.
+/// Whether an optional field should be omitted.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// One of a set of words to which later versions may add.
+/// A string from an open set of values, which later versions may extend.
 pub type Word = Cow<'static, str>;
 
-/// The fields that hold words of the format, and nothing from outside.
-pub const OWN_WORDS: [&str; 9] = [
+/// The fields that only hold values defined by the format, never external data.
+pub const FIXED_VALUE_FIELDS: [&str; 9] = [
     "type",
     "format",
     "conclusion",
@@ -80,8 +81,9 @@ pub const OWN_WORDS: [&str; 9] = [
     "framework",
 ];
 
-/// The fields by which tests and runs are matched with those of other runs. `configuration` is redacted where it is made.
-pub const IDENTITIES: [&str; 8] = [
+/// The fields used to match tests and runs across logs. `configuration` is redacted when it is
+/// created.
+pub const IDENTITY_FIELDS: [&str; 8] = [
     "test",
     "id",
     "variant",
@@ -92,8 +94,8 @@ pub const IDENTITIES: [&str; 8] = [
     "configuration",
 ];
 
-/// Tells a test from the others of this log, and means nothing elsewhere: up to 16 hexadecimal digits.
-// As a number, it would be rounded by readers that have only floating point.
+/// Identifies a test within this log, and is meaningless elsewhere. Up to 16 hexadecimal digits.
+// Serialised as a string, because readers that only have floating point would round a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(into = "String", try_from = "String")]
@@ -116,18 +118,19 @@ impl TryFrom<String> for TestKey {
 }
 
 forms! {
-    /// A test.
+    /// The name of a test.
     struct TestForm {
         /// The suite, such as `mjsunit`.
         suite: String,
         /// The test within the suite.
         name: String,
-        /// The variant; empty for a test that is skipped in all of them.
+        /// The variant. Empty for a test that is skipped in all variants.
         variant: String,
     } optional {
-        /// What else distinguishes runs of one test: test262's `strict`, the build, the round.
+        /// Whatever else distinguishes runs of the same test: test262's `strict`, the build, or the
+        /// round.
         detail: Option<String>,
-        /// Whether the tree's tests have no other variant, so that reports print the name without it.
+        /// Whether this is the project's only variant, in which case reports omit it from the name.
         is_only_variant: bool,
     }
 }
@@ -160,7 +163,7 @@ pub fn each<A, B: From<A>>(items: Vec<A>) -> Vec<B> {
     items.into_iter().map(B::from).collect()
 }
 
-/// Returns the field `peer` for a place.
+/// Returns the value of the `peer` field for a place.
 pub fn peer_of(place: Place) -> Option<String> {
     match place {
         Place::Local => None,
@@ -178,7 +181,7 @@ pub fn nanos(duration: Duration) -> u64 {
     duration.as_nanos().try_into().unwrap_or(u64::MAX)
 }
 
-/// Returns a time in microseconds since 1970.
+/// Returns a time in microseconds since the Unix epoch.
 pub fn micros(time: SystemTime) -> u64 {
     nanos(
         time.duration_since(SystemTime::UNIX_EPOCH)
@@ -186,17 +189,18 @@ pub fn micros(time: SystemTime) -> u64 {
     ) / 1000
 }
 
-/// The reverse of [`micros`]. Any number gives a time that calendars reach.
+/// The reverse of [`micros`]. Saturates, so that the result is always a representable date.
 pub fn time_of(micros: u64) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_nanos(micros.saturating_mul(1000))
 }
 
-/// Limits a count or a size from a file, so that reporters can add and multiply it.
+/// Caps a count or size read from a file, so that reporters can add and multiply it without
+/// overflow.
 pub fn bounded(number: u64) -> u64 {
     number.min(1 << 44)
 }
 
-/// Returns the word for an outcome.
+/// Returns the serialised name of an outcome.
 pub fn outcome_word(outcome: Outcome) -> Word {
     Word::Borrowed(match outcome {
         Outcome::Pass => "pass",
@@ -207,7 +211,7 @@ pub fn outcome_word(outcome: Outcome) -> Word {
     })
 }
 
-/// The reverse of [`outcome_word`]. An unknown outcome is a kind of failure.
+/// The reverse of [`outcome_word`]. An unknown outcome is treated as a failure.
 pub fn outcome_of(word: &str) -> Outcome {
     Outcome::ALL
         .into_iter()
@@ -216,15 +220,16 @@ pub fn outcome_of(word: &str) -> Outcome {
 }
 
 forms! {
-    /// Why a run ends early.
+    /// Why a run stopped early.
     struct StopForm {
-        /// `interrupted`, `terminated`, `too_many_failures`, `total_timeout`, `infrastructure`, `engine_changed`,
-        /// `wrong_results` (no verdict of the run is valid), `nothing_to_rerun`, `no_time_left`, `could_not_start` or `broken`.
+        /// `interrupted`, `terminated`, `too_many_failures`, `total_timeout`, `infrastructure`,
+        /// `engine_changed`, `wrong_results` (none of the run's results are valid),
+        /// `nothing_to_rerun`, `no_time_left`, `could_not_start` or `broken`.
         cause: Word,
     } optional {
-        /// With `too_many_failures`, their number.
+        /// For `too_many_failures`, the number of failures.
         failures: u64,
-        /// With `could_not_start`, the exit code for the error.
+        /// For `could_not_start`, the exit code for the error.
         exit_code: u8,
     }
 }
@@ -277,17 +282,18 @@ impl From<StopForm> for StopReason {
     }
 }
 
-/// A byte that is not UTF-8 is added to this code point, which gives one for private use, as in MirBSD's OPTU-8.
+/// A byte that is not valid UTF-8 is encoded as this code point plus its value, in the private use
+/// area, as in MirBSD's OPTU-8.
 const RAW_BYTES: u32 = 0xef00;
 
-/// Returns the byte that a character stands for, if it does.
+/// Returns the raw byte that a character encodes, if any.
 fn raw_byte(char: char) -> Option<u8> {
     u8::try_from(u32::from(char).checked_sub(RAW_BYTES)?)
         .ok()
         .filter(|byte| !byte.is_ascii())
 }
 
-/// Returns a path, an argument or an output as text, from which [`os_string`] restores it exactly.
+/// Encodes a path, an argument or output as a string, from which [`os_string`] restores it exactly.
 pub fn text_of(bytes: impl AsRef<OsStr>) -> String {
     let bytes = bytes.as_ref().as_encoded_bytes();
     let raw = |byte: &u8| char::from_u32(RAW_BYTES + u32::from(*byte));
@@ -331,10 +337,12 @@ pub fn os_string(text: &str) -> OsString {
 /// The maximum length of a line in bytes.
 pub const MAX_LINE_BYTES: usize = 64 << 20;
 
-/// The maximum number of values in a line. An empty string takes three bytes there, and dozens in memory.
+/// The maximum number of values in a line. An empty string takes three bytes in JSON, but dozens in
+/// memory.
 const MAX_VALUES: usize = 500_000;
 
-/// One line of the event log of a run. docs/reference/events.md has the rules for readers.
+/// One line of a run's event log. See docs/reference/events.md for the rules that readers must
+/// follow.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 pub struct EventLine {
@@ -343,14 +351,15 @@ pub struct EventLine {
     pub body: LineBody,
     /// The counts so far, including this event.
     pub counts: CountsForm,
-    /// The time in microseconds since 1970. It can jump, because clocks are set.
+    /// The wall-clock time in microseconds since the Unix epoch. It can jump if the clock is
+    /// adjusted.
     pub time_us: u64,
-    /// The time since the run's start. It never decreases.
+    /// The time since the start of the run. It never decreases.
     pub elapsed_ns: u64,
 }
 
-/// Declares the types of lines. To read a tagged enum, serde would copy the whole line into a tree first, with the
-/// fields that nobody knows, and lose the place of an error.
+/// Declares the line types. To deserialise a tagged enum, serde would first buffer the whole line,
+/// including unknown fields, and lose the position of any error.
 macro_rules! bodies {
     ($($(#[$doc:meta])* $word:literal => $variant:ident($form:ty),)*) => {
         /// What happened.
@@ -373,74 +382,75 @@ macro_rules! bodies {
 }
 
 bodies! {
-    /// The run starts. Always the first line.
+    /// The run started. Always the first line.
     "run_started" => RunStarted(Box<StartForm>),
-    /// More tests were listed: see the counts.
+    /// More tests were listed. See `counts`.
     "tests_listed" => TestsListed(EmptyForm),
-    /// A test was given to a machine.
+    /// A test was assigned to a machine.
     "test_placed" => TestPlaced(PlacedForm),
-    /// A test's process starts.
+    /// A test's process started.
     "test_started" => TestStarted(StartedForm),
-    /// A test has taken a third of its time limit.
+    /// A test has used a third of its timeout.
     "test_slow" => TestSlow(SlowForm),
     /// An attempt had an unexpected outcome, and the test will run again.
     "test_rerun" => TestRerun(Box<ResultForm>),
-    /// A test has its verdict. At most one for each key.
+    /// A test has its final result. At most one per key.
     "test_finished" => TestFinished(Box<ResultForm>),
-    /// A peer's part in the run has changed.
+    /// A peer's status in the run changed.
     "peer_changed" => PeerChanged(PeerForm),
-    /// Inputs are being sent to a peer. At most one a second for each.
+    /// Inputs are being sent to a peer. At most one per second for each peer.
     "inputs_sent" => InputsSent(SendingForm),
-    /// A message for people.
+    /// A human-readable message.
     "notice" => Notice(NoticeForm),
-    /// The run is paused by Ctrl-Z.
+    /// The run was paused with Ctrl-Z.
     "run_paused" => RunPaused(EmptyForm),
-    /// The run ends early, and starts no further tests.
+    /// The run is stopping early, and will not start any more tests.
     "run_stopping" => RunStopping(StopForm),
-    /// A test was skipped. After all verdicts.
+    /// A test was skipped. These lines follow all results.
     "test_skipped" => TestSkipped(SkippedForm),
-    /// A listed test has no verdict. After all verdicts.
+    /// A listed test has no result. These lines follow all results.
     "test_not_run" => TestNotRun(NotRunForm),
-    /// The run has ended. Always the last line, unless the run was killed.
+    /// The run finished. Always the last line, unless the run was killed.
     "run_finished" => RunFinished(EndForm),
 }
 
 forms! {
-    /// Numbers of tests.
+    /// Test counts.
     #[derive(Copy)]
     struct CountsForm {
-        /// The tests that are listed.
+        /// Tests that have been listed.
         listed: u64,
-        /// The tests that are running.
+        /// Tests that are running.
         running: u64,
-        /// The tests whose verdict is as expected.
+        /// Tests with an expected result.
         expected: u64,
-        /// The tests whose verdict is not.
+        /// Tests with an unexpected result.
         unexpected: u64,
     } optional {
         /// Whether `listed` may still grow.
         listing: bool,
-        /// The tests of `expected` that needed a rerun.
+        /// Tests in `expected` that needed a rerun.
         flaky: u64,
-        /// The tests of `flaky` that make the run fail.
+        /// Tests in `flaky` that fail the run.
         flaky_failures: u64,
-        /// The tests of `expected` that failed, crashed or timed out, without the flaky ones.
-        failed_as_expected: u64,
-        /// The tests of `expected` that skipped themselves.
+        /// Known failures: tests in `expected` that failed, crashed or timed out, excluding flaky
+        /// ones.
+        known_failures: u64,
+        /// Tests in `expected` that skipped themselves.
         skipped: u64,
-        /// The tests of `unexpected` that crashed.
+        /// Tests in `unexpected` that crashed.
         crashed: u64,
-        /// The tests of `unexpected` that timed out.
+        /// Tests in `unexpected` that timed out.
         timed_out: u64,
-        /// The tests of `unexpected` that passed.
+        /// Tests in `unexpected` that passed.
         passed_unexpectedly: u64,
-        /// The tests of `unexpected` to which a rule may apply that was not understood.
+        /// Tests in `unexpected` to which an unrecognised rule may apply.
         doubtful: u64,
-        /// The tests that left processes behind.
+        /// Tests that leaked processes.
         leaked: u64,
-        /// The tests whose result is from an action cache.
+        /// Tests whose result came from an action cache.
         cached: u64,
-        /// The tests whose result is from a warm engine.
+        /// Tests whose result came from a warm engine.
         warm: u64,
     }
 }
@@ -472,22 +482,22 @@ fn separators(json: &[u8]) -> usize {
     count
 }
 
-/// Why a file is not read as a log.
+/// Why a file cannot be read as an event log.
 #[derive(Debug, thiserror::Error)]
 pub enum VersionError {
-    /// The first line names no format.
+    /// The first line does not specify a format.
     #[error("it is not an event log")]
     NoLog(#[source] serde_json::Error),
-    /// The log has this major and minor version.
+    /// The log has this unsupported major and minor version.
     #[error("its format is {0}.{1}, and this runner reads only {MAJOR_VERSION}.x")]
     Major(u32, u32),
     /// The format has no name.
-    #[error("it was written by a build before the first release, whose format is no longer read")]
+    #[error("it was written by a pre-release build, whose format is no longer supported")]
     Prerelease,
 }
 
 impl EventLine {
-    /// Reads a line; `None` if its type is unknown.
+    /// Parses a line. Returns `None` if its type is unknown.
     pub fn parse(line: &[u8]) -> serde_json::Result<Option<Self>> {
         if line.len() > MAX_VALUES && separators(line) >= MAX_VALUES {
             return Err(serde_json::Error::custom(format!(
@@ -534,7 +544,7 @@ impl EventLine {
 
     /// Appends the line, with its line feed.
     pub fn write(&self, out: &mut Vec<u8>) {
-        // Neither these types nor a vector can fail.
+        // Neither serialising these types nor writing to a vector can fail.
         let _ = serde_json::to_writer(&mut *out, self);
         out.push(b'\n');
     }
@@ -553,7 +563,7 @@ impl From<RunStats> for CountsForm {
             expected,
             flaky,
             flaky_failures,
-            failed_as_expected,
+            known_failures,
             skipped,
             leaked,
             cached,
@@ -573,7 +583,7 @@ impl From<RunStats> for CountsForm {
             listing: !listing_complete,
             flaky,
             flaky_failures,
-            failed_as_expected,
+            known_failures,
             skipped,
             crashed,
             timed_out,
@@ -598,7 +608,7 @@ impl CountsForm {
                 expected: sum(|part| part.expected),
                 flaky: sum(|part| part.flaky),
                 flaky_failures: sum(|part| part.flaky_failures),
-                failed_as_expected: sum(|part| part.failed_as_expected),
+                known_failures: sum(|part| part.known_failures),
                 skipped: sum(|part| part.skipped),
                 leaked: sum(|part| part.leaked),
                 cached: sum(|part| part.cached),

@@ -1,4 +1,4 @@
-//! The first and the last lines of a log: what a run is about to do, and how it ended.
+//! The first and last lines of a log: what a run is about to do, and how it ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
@@ -13,16 +13,17 @@ use super::test::LabelsForm;
 use super::{StopForm, TestForm, TestKey, Word, bounded, each, nanos, os_string, text_of};
 use crate::Rerun;
 
-/// The name of the format. Builds before the first release wrote logs without it, and counted their versions from 1.0 too.
+/// The name of the format. Pre-release builds wrote logs without it, and also numbered their
+/// versions from 1.0.
 pub const FORMAT_NAME: &str = "flotilla-events";
 
 /// The major version that this program writes and reads.
 pub const MAJOR_VERSION: u32 = 1;
 
-/// The minor version that this program writes. It reads all.
+/// The minor version that this program writes. It can read any minor version.
 pub const MINOR_VERSION: u32 = 0;
 
-/// Options with their values: `true`, a number, a text, or a list of texts.
+/// Options and their values: `true`, a number, a string, or a list of strings.
 pub type OptionValues = BTreeMap<String, serde_json::Value>;
 
 forms! {
@@ -30,9 +31,9 @@ forms! {
     struct FormatVersion {
         /// Always `flotilla-events`.
         name: Word,
-        /// Rises if a field is removed or changes its meaning.
+        /// Incremented when a field is removed or changes its meaning.
         major: u32,
-        /// Rises if fields, events or words are added.
+        /// Incremented when fields, events or values are added.
         minor: u32,
     }
 
@@ -45,17 +46,17 @@ forms! {
         /// The builds under test.
         builds: Vec<BuildForm>,
     } optional {
-        /// How often each test runs, if not just once.
+        /// How many times each test runs, if more than once.
         rounds: Option<RoundsForm>,
         /// The seed of `--shuffle`.
         shuffle: Option<u32>,
-        /// The word that TESTS consists of, if it selects the tests whose names contain it.
+        /// The TESTS argument, if it was matched as a substring of test names.
         name_part: Option<String>,
         /// What `--report` found.
         forecast: Option<ForecastForm>,
         /// What `--warn-unused` found.
         unused_rules: Vec<String>,
-        /// Why all tests run on its machine, if no peer can be asked.
+        /// The reason why all tests run locally, if no peer can be used.
         local_only: Option<String>,
     }
 
@@ -63,78 +64,83 @@ forms! {
     struct RunInfo {
         /// The version of the runner.
         version: String,
-        /// The host name of its machine.
+        /// The host name of the runner's machine.
         machine: String,
-        /// The runner's command line, with the program.
+        /// The runner's command line, including the program.
         argv: Vec<String>,
-        /// The root of the tree, in which tests run.
+        /// The root of the project, where tests run.
         root: String,
     } optional {
         /// The runner's working directory.
         cwd: String,
-        /// The commit that the tree had checked out, if it is in a git checkout.
+        /// The checked-out commit, if the project is in a git checkout.
         commit: Option<String>,
-        /// The names of its environment variables.
+        /// The names of the runner's environment variables.
         env_names: Vec<String>,
-        /// The configuration under which the history keeps the results.
+        /// The configuration under which the results are stored in the history.
         configuration: String,
-        /// The operating system and the architecture of its machine, such as `linux-x86_64`.
+        /// The operating system and architecture of the runner's machine, such as `linux-x86_64`.
         platform: String,
         /// The value of `--label`.
         label: Option<String>,
-        /// The number of job slots on its machine.
+        /// The number of job slots on the runner's machine.
         jobs: usize,
-        /// What chose its tests, apart from the shard: TESTS and filters, in a fixed order.
+        /// The test selection, excluding the shard: TESTS and filters, in a fixed order.
         selection: String,
-        /// What it was asked for, beyond what its files of settings say.
+        /// The options that were specified in addition to the settings files.
         request: RequestForm,
-        /// The name of the tree, if it is a project with suites of its own choice.
+        /// The name of the project, if it defines its own suites.
         project: Option<String>,
-        /// The part of the tests that it runs.
+        /// The shard that the run executes.
         shard: Option<ShardForm>,
-        /// The runner of V8 that it follows: `standard_runner` or `num_fuzzer`.
+        /// The V8 runner whose behaviour the run follows: `standard_runner` or `num_fuzzer`.
         framework: String,
-        /// The words that start the built-in shell.
+        /// The arguments that start the built-in shell.
         builtin_argv: Vec<String>,
-        /// The words that run a test again, before its name.
+        /// The arguments that rerun a test when followed by its name.
         again_argv: Vec<String>,
-        /// The variables with settings that belong before these words.
+        /// The settings variables to set for `again_argv`.
         again_env: BTreeMap<String, String>,
-        /// The shortest command that runs a test again in `cwd`, before its name.
+        /// The shortest command that reruns a test from `cwd` when followed by its name.
         test_command: String,
-        /// The command that runs the same tests and updates the list of known failures, if the run has one.
+        /// The command that runs the same tests and updates the list of known failures, if the run
+        /// has one.
         update_command: String,
-        /// How to run the failed tests again.
+        /// How to rerun the failed tests.
         rerun: Option<RerunForm>,
         /// The directory of `--keep-compiled`.
         compiled_dir: Option<String>,
-        /// In a checkout of test262, the features that are only proposed.
+        /// In a test262 checkout, the features that are still proposals.
         proposed_features: Option<Vec<String>>,
-        /// Whether tests are labelled with the modules of Node.js.
+        /// Whether tests are labelled with Node.js modules.
         by_module: bool,
         /// Whether the score counts subtests, as for the Web Platform Tests.
         by_subtest: bool,
-        /// What its score is about.
+        /// The versions that the conformance score applies to.
         versions: Versions,
-        /// Whether `runner runs import` has made this record.
+        /// Whether this record was created by `runner runs import`.
         imported: bool,
-        /// If `runner runs merge` has made it, the number of its parts. The other fields are those of the first one.
+        /// If the record was created by `runner runs merge`, the number of merged runs. The other
+        /// fields describe the first one.
         merged: usize,
-        /// If these parts are of several configurations, their labels. The `detail` of each test then ends with one of them.
+        /// If the merged runs cover several configurations, their labels. Each test's `detail` then
+        /// ends with one of them.
         matrix: Vec<String>,
     }
 
-    /// The versions of what a scored run has tested.
+    /// The versions that a scored run tested.
     struct Versions {} optional {
-        /// The first line that the engine prints for `--version`. It is asked only with `--conformance`, and by shards.
+        /// The first line of the engine's `--version` output. Only recorded with `--conformance`,
+        /// and by shards.
         engine: Option<String>,
-        /// The commit of the suite, if its directory is a git checkout of its own.
+        /// The suite's commit, if its directory is a separate git checkout.
         suite: Option<String>,
     }
 
-    /// What a run was asked for. Options have their long names without the dashes, and values as in `runner.toml`.
+    /// The options that a run was started with. Keys are long option names without the dashes, and
+    /// values are as in `runner.toml`.
     struct RequestForm {} optional {
-        /// The options that chose the builds, the engine and the expectations.
+        /// The options that selected the builds, the engine and the expectations.
         subject: OptionValues,
         /// TESTS, as they were typed or listed.
         tests: Vec<String>,
@@ -142,9 +148,9 @@ forms! {
         exclude: Vec<String>,
         /// The values of `--filter`.
         filters: Vec<String>,
-        /// Whether it had `--rerun-failed`.
+        /// Whether `--rerun-failed` was specified.
         reruns: bool,
-        /// The further options that chose tests, such as `variants`.
+        /// Other options that selected tests, such as `variants`.
         selection: OptionValues,
         /// The options that can change the result of a test.
         invocation: OptionValues,
@@ -157,22 +163,23 @@ forms! {
         /// The number of shards.
         count: u32,
     } optional {
-        /// The number and a digest of the tests that all shards divide among them. A rerun of failures has none.
+        /// The count and a digest of the tests that are divided among the shards. Absent when
+        /// rerunning failures.
         divided: Option<String>,
     }
 
-    /// Commands for a shell that run the failed tests again.
+    /// Shell commands that rerun the failed tests.
     struct RerunForm {
         /// The command.
         command: String,
         /// The command without a limit on failures.
         unlimited: String,
-        /// Whether they select the same tests as the run.
+        /// Whether the commands select the same tests as the run.
         is_exact: bool,
     } optional {
-        /// The number of failures that ends `command`.
+        /// The number of failures after which `command` stops.
         limit: Option<NonZeroU64>,
-        /// The command that opens the page of the run.
+        /// The command that opens the run's HTML report.
         page: Option<String>,
     }
 
@@ -193,16 +200,16 @@ forms! {
         rules: Option<String>,
     }
 
-    /// How often each test runs.
+    /// How many times each test runs.
     struct RoundsForm {
-        /// Whether each round has another seed.
+        /// Whether each round uses a different seed.
         seeds: bool,
     } optional {
-        /// The number of rounds, unless they go on until the run is ended.
+        /// The number of rounds. Absent if they continue until the run is stopped.
         count: Option<u32>,
     }
 
-    /// The numbers of tests by expected outcome.
+    /// Test counts by expected outcome.
     struct ForecastForm {
         /// All tests.
         total: u64,
@@ -336,34 +343,35 @@ impl From<BuildForm> for BuildHeader {
 forms! {
     /// A test that was not selected to run.
     struct SkippedForm {
-        /// The test's names.
+        /// The test's name.
         test: TestForm,
-        /// The test's identity, which is the same in every run.
+        /// The test's ID, which is stable across runs.
         id: String,
-        /// The rule or option that skips it, or why the host or the build cannot run it.
+        /// The rule or option that skips the test, or the reason why the host or build cannot run
+        /// it.
         rule: String,
     } optional {
         /// The condition of the rule's section.
         condition: String,
-        /// The variant that the rule is about.
+        /// The variant that the rule applies to.
         variant: Option<String>,
         /// The rule's file, relative to the root.
         file: Option<String>,
-        /// The test's line, from 1.
+        /// The 1-based line number in `file`.
         line: usize,
-        /// The reason that the file gives.
+        /// The reason given in the file.
         reason: Option<String>,
-        /// The test's labels, if its suite has a score of conformance.
+        /// The test's labels, if its suite has a conformance score.
         labels: Option<LabelsForm>,
     }
 
-    /// A listed test without a verdict.
+    /// A listed test without a result.
     struct NotRunForm {
         /// The test's key.
         key: TestKey,
-        /// The test's names.
+        /// The test's name.
         test: TestForm,
-        /// The test's identity, which is the same in every run.
+        /// The test's ID, which is stable across runs.
         id: String,
     }
 
@@ -371,44 +379,44 @@ forms! {
     struct EndForm {
         /// The runner's exit code.
         exit_code: u8,
-        /// The time from the start to the last verdict, or to an early end.
+        /// The time from the start to the last result, or to an early stop.
         duration_ns: u64,
         /// The number of tests that were skipped, or skipped themselves.
         skipped: u64,
-        /// The number of listed tests without a verdict.
+        /// The number of listed tests without a result.
         not_run: u64,
         /// Whether all tests were listed.
         all_listed: bool,
-        /// `passed`, `failed`, `incomplete` or `could_not_start`. Only the first is green.
+        /// `passed`, `failed`, `incomplete` or `could_not_start`. Only `passed` is a success.
         conclusion: Word,
     } optional {
-        /// What counts against the engine, in words.
+        /// Human-readable reasons why the run failed.
         failures: Vec<String>,
-        /// Why the run says less than it was asked to, in words.
+        /// Human-readable reasons why the run is incomplete.
         gaps: Vec<String>,
-        /// Why the run ended early.
+        /// Why the run stopped early.
         stopped: Option<StopForm>,
-        /// What broke it off.
+        /// The error that aborted the run.
         reason: Option<String>,
-        /// Whether it fails if the total timeout cuts tests off.
+        /// Whether the run fails if the total timeout prevents tests from finishing.
         timeout_fails: bool,
         /// Whether `--write-expectations` or `--update` has recorded every unexpected result.
         accepted: bool,
         /// The tests that no machine could finish.
         infrastructure_errors: Vec<InfraErrorForm>,
-        /// The peers from which verdicts came.
+        /// The peers that returned results.
         peers: BTreeSet<String>,
-        /// What it left out of the selected tests and of its reports.
+        /// Selected tests and reports that are missing from the run.
         omissions: Vec<OmissionForm>,
-        /// The number of parts of the tree that were not understood.
+        /// The number of constructs in the checkout that the runner did not recognise.
         not_understood: usize,
     }
 
     /// Tests that were selected but never listed, or a report that could not be written.
     struct OmissionForm {
-        /// What is left out, and why.
+        /// What is missing, and why.
         reason: String,
-        /// The lowest exit code of a run that leaves it out.
+        /// The minimum exit code of a run with this omission.
         exit_code: u8,
     }
 
@@ -421,14 +429,14 @@ forms! {
     }
 }
 
-/// The end of a run in brief, as its last line has it.
+/// A summary of how a run ended, taken from its last line.
 #[derive(Clone, Debug)]
 pub struct RunBrief {
     /// The summary.
     pub summary: Summary,
     /// The conclusion.
     pub conclusion: Conclusion,
-    /// The peers from which verdicts came.
+    /// The peers that returned verdicts.
     pub peers: Vec<String>,
 }
 
@@ -441,7 +449,7 @@ fn used_peers(peers: &BTreeMap<String, PeerShare>) -> BTreeSet<String> {
 }
 
 impl EndForm {
-    /// Converts the end of a run, without what follows from earlier lines.
+    /// Converts the end of a run, omitting what can be derived from earlier lines.
     pub fn new(end: RunEnd) -> Self {
         let RunEnd {
             summary,
@@ -502,9 +510,10 @@ impl EndForm {
         )
     }
 
-    /// Returns the end in brief, with the counts of its line.
+    /// Returns a summary of the run's end, given the counts of its line.
     pub fn brief(&self, counts: Counts) -> RunBrief {
-        // A newer runner may have ended for a reason that this one does not know.
+        // Keep the recorded exit code, since a newer runner may have stopped for a reason that this
+        // version does not recognise.
         let conclusion = Conclusion {
             exit_code: self.exit_code.into(),
             ..self.concluded(counts)

@@ -1,11 +1,11 @@
-//! The lines about tests and peers: where a test is placed, how it is run, and its result.
+//! The log lines for tests and peers: where a test is scheduled, how it is run, and its result.
 
 use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
     Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Labels, LeftBehind,
-    MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority, ProcessSetup,
+    MarkedFlaky, Memory, Output, Part, PeerRole, PeerUpdate, Placement, Priority, ProcessSetup,
     Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus, Subtests,
     TestCase, TestName, TestReport, Times, Why,
 };
@@ -16,85 +16,86 @@ use super::{
 };
 
 forms! {
-    /// Nothing besides the time and the counts.
+    /// An event with no fields besides the time and the counts.
     struct EmptyForm {}
 
-    /// Where a test is to run, and why there.
+    /// Where a test was scheduled, and why.
     struct PlacedForm {
         /// The test's key.
         key: TestKey,
-        /// The test's names.
+        /// The test's name.
         test: TestForm,
-        /// The number of the attempt, from 1.
+        /// The 1-based attempt number.
         attempt: u32,
-        /// `next`, `share`, `heavy`, `group`, `taken_over`, `late`, `lost`, `taken_back`, `unable`, `rerun` or
-        /// `confirmation`; for a test that starts early, `failed_before`, `new`, `edited`, `related` or `long`.
+        /// `next`, `share`, `heavy`, `group`, `serial`, `alone`, `taken_over`, `late`, `lost`,
+        /// `taken_back`, `executor_error`, `rerun` or `confirmation`. For a test that starts early:
+        /// `failed_before`, `new`, `edited`, `related` or `long`.
         cause: Word,
     } optional {
-        /// How many tests were listed before it.
+        /// The number of tests listed before this one.
         position: u32,
-        /// The peer that gets it.
+        /// The peer that the test is assigned to.
         peer: Option<String>,
-        /// With `next` and `share`, its estimated duration.
+        /// For `next` and `share`, the test's estimated duration.
         estimate_ns: Option<u64>,
-        /// The peer that had it before.
+        /// The peer that the test was previously assigned to.
         from_peer: Option<String>,
-        /// With `late`, how long the other machine has had it.
+        /// For `late`, how long the test has been assigned to the other machine.
         late_ns: u64,
-        /// With `lost`, `taken_back` and `unable`, what happened there.
+        /// For `lost`, `taken_back` and `executor_error`, what went wrong.
         reasons: Vec<String>,
     }
 
-    /// A test that starts.
+    /// A test that started.
     struct StartedForm {
         /// The test's key.
         key: TestKey,
-        /// The test's names.
+        /// The test's name.
         test: TestForm,
-        /// The test's time limit.
+        /// The test's timeout.
         timeout_ns: u64,
     } optional {
-        /// The peer that runs it.
+        /// The peer that runs the test.
         peer: Option<String>,
     }
 
     /// A test that is slow.
     struct SlowForm {
-        /// The test's names.
+        /// The test's name.
         test: TestForm,
-        /// The time from the run's start to its own.
+        /// When the test started, relative to the start of the run.
         since_ns: u64,
-        /// The test's time limit.
+        /// The test's timeout.
         timeout_ns: u64,
     } optional {
-        /// The peer that runs it.
+        /// The peer that runs the test.
         peer: Option<String>,
     }
 
     /// A transfer of inputs.
     struct SendingForm {
-        /// The peer that gets them.
+        /// The receiving peer.
         peer: String,
         /// The size of the files sent so far.
         sent_bytes: u64,
-        /// The size of those that it has requested so far.
+        /// The size of the files that the peer has requested so far.
         total_bytes: u64,
     }
 
-    /// A peer's part in the run.
+    /// A peer's status in the run.
     struct PeerForm {
         /// The peer's name.
         peer: String,
         /// `idle` (not used for now), `asked`, `joined` or `out`.
         part: Word,
     } optional {
-        /// With `joined`, the size of what it was sent.
+        /// For `joined`, the number of bytes sent to the peer.
         sent_bytes: u64,
-        /// Why it runs no tests.
+        /// Why the peer is not running tests.
         reason: String,
     }
 
-    /// A message for people.
+    /// A human-readable message.
     struct NoticeForm {
         /// The message.
         text: String,
@@ -222,24 +223,24 @@ impl From<SlowForm> for RunningTest {
     }
 }
 
-impl From<PeerNews> for PeerForm {
-    fn from(PeerNews { peer, part }: PeerNews) -> Self {
+impl From<PeerUpdate> for PeerForm {
+    fn from(PeerUpdate { peer, part }: PeerUpdate) -> Self {
         let plain = |part: &'static str| Self {
             peer,
             part: part.into(),
             ..Self::default()
         };
         match part {
-            PeerPart::Asked => plain("asked"),
-            PeerPart::Joined { sent } => Self {
+            PeerRole::Asked => plain("asked"),
+            PeerRole::Joined { sent } => Self {
                 sent_bytes: sent,
                 ..plain("joined")
             },
-            PeerPart::Idle { reason } => Self {
+            PeerRole::Idle { reason } => Self {
                 reason,
                 ..plain("idle")
             },
-            PeerPart::Out { reason } => Self {
+            PeerRole::Out { reason } => Self {
                 reason,
                 ..plain("out")
             },
@@ -248,22 +249,22 @@ impl From<PeerNews> for PeerForm {
 }
 
 impl PeerForm {
-    /// Converts back; `None` if the part is unknown.
-    pub fn into_news(self) -> Option<PeerNews> {
+    /// Converts back. Returns `None` if `part` is unknown.
+    pub fn into_update(self) -> Option<PeerUpdate> {
         let part = match &*self.part {
-            "asked" => PeerPart::Asked,
-            "joined" => PeerPart::Joined {
+            "asked" => PeerRole::Asked,
+            "joined" => PeerRole::Joined {
                 sent: bounded(self.sent_bytes),
             },
-            "idle" => PeerPart::Idle {
+            "idle" => PeerRole::Idle {
                 reason: self.reason,
             },
-            "out" => PeerPart::Out {
+            "out" => PeerRole::Out {
                 reason: self.reason,
             },
             _ => return None,
         };
-        Some(PeerNews {
+        Some(PeerUpdate {
             peer: self.peer,
             part,
         })
@@ -271,118 +272,125 @@ impl PeerForm {
 }
 
 forms! {
-    /// The result of an attempt at a test.
+    /// The result of one attempt of a test.
     struct ResultForm {
         /// The test's key.
         key: TestKey,
-        /// The test's names.
+        /// The test's name.
         test: TestForm,
-        /// The test's identity, which is the same in every run.
+        /// The test's ID, which is stable across runs.
         id: String,
         /// `pass`, `fail`, `crash`, `timeout` or `skip`.
         outcome: Word,
         /// Whether the outcome was expected.
         as_expected: bool,
-        /// The number of the attempt, from 1.
+        /// The 1-based attempt number.
         attempt: u32,
     } optional {
-        /// Whether the test was flaky, and that makes the run fail.
+        /// Whether the test was flaky and this fails the run.
         fails_as_flaky: bool,
-        /// The peer that ran it.
+        /// The peer that ran the test.
         peer: Option<String>,
-        /// The failing assertion after `FILE:LINE: `, else the judge's explanation, or why the test could not run.
+        /// The failing assertion, prefixed with `FILE:LINE: `. Otherwise the judge's explanation,
+        /// or why the test could not run.
         reason: Option<String>,
         /// How the output differs from the expected file: a title and a unified diff.
         difference: Option<String>,
-        /// The test case, unless it could not be made.
+        /// The test case, unless it could not be created.
         case: Option<CaseForm>,
-        /// What its process did, if one was started.
+        /// The result of the test's process, if one was started.
         process: Option<ProcessForm>,
-        /// How long it waited on the machine that ran it.
+        /// How long the test was queued on the machine that ran it.
         queued_ns: u64,
         /// On a peer, the rest of the time from the lease to the result.
         transfer_ns: u64,
-        /// The peer on which the outcome was unexpected, although it is expected here.
+        /// The peer on which the outcome was unexpected, if it was as expected locally.
         differs_on: Option<String>,
-        /// The attempt on that peer. It does not count.
+        /// The attempt on that peer, which does not affect the result.
         refuted: Option<Box<ResultForm>>,
-        /// The test's files that had changed since the run began.
+        /// The test's files that changed after the run started.
         changed_files: Vec<String>,
-        /// The test's source, if a peer ran the content from before a change.
+        /// The test's source file, if a peer ran an outdated version of it.
         changed_source: Option<String>,
-        /// The test's labels, in a checkout of test262.
+        /// The test's labels, in a test262 checkout.
         labels: Option<LabelsForm>,
-        /// The earlier attempts that count. If there are any and this one is as expected, the test is flaky.
+        /// The earlier valid attempts. If there are any and this attempt is as expected, the test
+        /// is flaky.
         earlier: Vec<ResultForm>,
     }
 
-    /// What a test's process did.
+    /// The result of a test's process.
     struct ProcessForm {
-        /// How long it ran.
+        /// How long the process ran.
         duration_ns: u64,
     } optional {
-        /// The process's exit code, unless a signal ended it.
+        /// The exit code, unless the process was terminated by a signal.
         exit_code: Option<u32>,
-        /// The signal that ended it.
+        /// The signal that terminated the process.
         signal: Option<i32>,
-        /// Whether it was killed at its time limit.
+        /// Whether the process was killed because it timed out.
         timed_out: bool,
-        /// When it started, in microseconds since 1970; unknown on peers.
+        /// When the process started, in microseconds since the Unix epoch. Not available for peers.
         started_us: Option<u64>,
-        /// The process's standard output. Of tests that are as expected at once, only if the run shows it.
+        /// The standard output. If the first attempt had the expected result, it is only included
+        /// when the run displays it.
         stdout: StreamForm,
-        /// The process's standard error, likewise.
+        /// The standard error, under the same conditions as `stdout`.
         stderr: StreamForm,
-        /// The process's peak resident memory; measured only for `--json-report`.
+        /// The peak resident memory. Only measured for `--json-report`.
         max_rss_bytes: u64,
-        /// The process's peak address space, likewise.
+        /// The peak address space. Only measured for `--json-report`.
         max_vms_bytes: u64,
-        /// The processes that it left behind.
+        /// The processes that the test leaked.
         left_behind: Vec<LeftBehindForm>,
-        /// Whether it ran in an earlier run: this is from an action cache.
+        /// Whether the result came from an action cache, and was produced by an earlier run.
         cached: bool,
-        /// Whether it is from a warm engine.
+        /// Whether the result came from a warm engine.
         warm: bool,
-        /// The results below the test, if its suite has any.
+        /// The subtest results, if the suite has subtests.
         subtests: Option<SubtestsForm>,
-        /// The source around the line that the reason of an unexpected failure names.
+        /// For an unexpected failure, the source around the line that the reason refers to.
         source: Option<SourceForm>,
-        /// Where it crashed or hung (`--stacks`).
+        /// Where the process crashed or hung (`--stacks`).
         stacks: Option<StacksForm>,
-        /// How the failure compares with `--baseline`: `new`, `already_failing`, `tolerated` (by `--baseline-ok`),
-        /// `flaky`, or why it was not compared: `not_started`, `unknown` or `unaccepted`.
+        /// How the failure compares with `--baseline`: `new`, `already_failing`, `tolerated` (by
+        /// `--baseline-ok`) or `flaky`. If it was not compared, the reason: `not_started`,
+        /// `unknown` or `unaccepted`.
         baseline: Option<Word>,
     }
 
-    /// The subtests of a file of the Web Platform Tests.
+    /// The subtests of a Web Platform Tests file.
     struct SubtestsForm {
-        /// The subtests in the order of their creation, followed by the errors or the result of the harness.
+        /// The subtests in creation order, followed by the harness's errors or result.
         results: Vec<SubtestForm>,
         /// The outcome of the process alone: `pass`, `crash` or `timeout`.
         process: Word,
     } optional {
-        /// The subtests that a list names and that did not end, as the list has them.
+        /// The subtests that appear in an expectation list but did not finish, as written in the
+        /// list.
         missing: Vec<String>,
     }
 
     /// The result of a subtest, or of the harness.
     struct SubtestForm {
-        /// `PASS`, `FAIL`, `TIMEOUT`, `NOTRUN` or `PRECONDITION_FAILED`; of the harness also `ERROR`, `INCOMPLETE` or `EMPTY`.
+        /// `PASS`, `FAIL`, `TIMEOUT`, `NOTRUN` or `PRECONDITION_FAILED`. For the harness, also
+        /// `ERROR`, `INCOMPLETE` or `EMPTY`.
         status: String,
-        /// Whether the lists allow this status.
+        /// Whether the expectation lists allow this status.
         as_expected: bool,
     } optional {
-        /// The name. The harness has none, but each of its errors is named `harness: CAUSE`.
+        /// The subtest's name. The harness has none, but each of its errors is named `harness:
+        /// CAUSE`.
         name: Option<String>,
-        /// Why it did not pass.
+        /// Why the subtest did not pass.
         message: String,
-        /// The line of the test's file in which it failed.
+        /// The line in the test file at which the subtest failed.
         line: Option<usize>,
     }
 
-    /// Some lines of a source file.
+    /// An excerpt from a source file.
     struct SourceForm {
-        /// The number of the first line, from 1.
+        /// The 1-based number of the first line.
         first_line: usize,
         /// The lines.
         text: String,
@@ -390,20 +398,20 @@ forms! {
 
     /// The stacks of a crash or a hang.
     struct StacksForm {
-        /// The processes and frames, or why there are none, for people.
+        /// A human-readable list of processes and frames, or the reason why there are none.
         text: String,
-        /// Whether a debugger has supplied frames.
+        /// Whether a debugger provided frames.
         has_frames: bool,
     }
 
-    /// What a process printed.
+    /// The captured output of a process.
     struct StreamForm {
-        /// The text, up to the cut if there is one.
+        /// The output, or its first part if it was truncated.
         text: String,
     } optional {
-        /// The size of what was cut.
+        /// The number of bytes omitted.
         cut_bytes: u64,
-        /// The text after the cut.
+        /// The output after the omitted part.
         tail: String,
     }
 
@@ -411,16 +419,16 @@ forms! {
     struct LeftBehindForm {
         /// The name of its program.
         name: String,
-        /// The process's number.
+        /// The process ID.
         pid: u32,
     }
 
-    /// The labels of a test of test262.
+    /// The labels of a test262 test.
     struct LabelsForm {
-        /// The test's first two directories.
+        /// The first two directories in the test's path.
         area: String,
     } optional {
-        /// The features that it needs.
+        /// The features that the test requires.
         features: Vec<String>,
         /// The test's section of the specification.
         esid: Option<String>,
@@ -534,7 +542,7 @@ impl From<Output> for ProcessForm {
             source,
             stacks,
             baseline,
-            // This has become a notice.
+            // Already reported as a notice.
             warm_doubt: _,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
@@ -681,50 +689,53 @@ forms! {
         argv: Vec<String>,
         /// The expected outcomes.
         outcomes: Vec<Word>,
-        /// The time limit.
+        /// The timeout.
         timeout_ns: u64,
     } optional {
-        /// The indexes of the words of `argv` that are paths below the root, ascending.
+        /// The indexes of the `argv` arguments that are paths under the root, in ascending order.
         paths: Vec<usize>,
-        /// Such paths within other words, ascending: the word's index, and the path's start and end in bytes.
+        /// Such paths embedded in other arguments, in ascending order: the argument's index, and
+        /// the path's start and end byte offsets.
         embedded_paths: Vec<(usize, usize, usize)>,
-        /// Whether the test got the `paths` among its arguments as they are, not as absolute ones.
+        /// Whether `paths` were passed to the test as relative rather than absolute paths.
         relative_paths: bool,
-        /// The number of words before the program (`--command-prefix`).
+        /// The number of arguments before the program (`--command-prefix`).
         prefix_words: usize,
-        /// Whether the program is the built-in shell, which is two words.
+        /// Whether the program is the built-in shell, which takes up two arguments.
         builtin: bool,
-        /// The test's source, if the words `%{compiled}` and `%{compiled-harness}` stand for files made from it.
+        /// The test's source file, if the placeholders `%{compiled}` and `%{compiled-harness}`
+        /// refer to files generated from it.
         compiled_from: Option<String>,
-        /// Where the first of these files was kept, because the test failed.
+        /// Where the first of these files was saved, if the test failed.
         compiled_file: Option<String>,
-        /// The variables that the tree sets for the test, as `NAME=value`.
+        /// The environment variables that the project sets for the test, as `NAME=value`.
         env: Vec<String>,
-        /// The variables that it removes.
+        /// The environment variables that the project unsets.
         unset_env: Vec<String>,
         /// The rule that expects these outcomes.
         rule: Option<String>,
-        /// A rule that was not understood and may apply.
+        /// An unrecognised rule that may apply.
         doubt: Option<String>,
-        /// Whether it is marked SLOW.
+        /// Whether the test is marked SLOW.
         slow: bool,
-        /// Whether it is marked HEAVY.
+        /// Whether the test is marked HEAVY.
         heavy: bool,
         /// The test's group.
         group: Option<String>,
-        /// The test's own number of reruns.
+        /// The number of reruns configured for this test.
         retries: Option<u32>,
         /// Whether only one such test runs at a time in a network namespace.
         serial: bool,
-        /// Whether it is marked FLAKY.
+        /// Whether the test is marked FLAKY.
         marked_flaky: bool,
-        /// The outcomes that are expected only because of that mark.
+        /// The outcomes that are only tolerated because the test is marked FLAKY.
         tolerated: Vec<Word>,
-        /// Whether its command lacks something that only `runner` provides, such as its input or its directory.
+        /// Whether the command depends on something that only `runner` provides, such as its input
+        /// or working directory.
         needs_runner: bool,
-        /// The flags of its variant.
+        /// The flags of the test's variant.
         variant_flags: Vec<String>,
-        /// The seed that it gets.
+        /// The random seed passed to the test.
         random_seed: Option<i64>,
     }
 }
@@ -851,7 +862,7 @@ impl CaseForm {
         }
     }
 
-    /// Returns a case that reports show as they show the original.
+    /// Reconstructs a test case that reports display the same way as the original.
     pub fn into_case(mut self, name: TestName, id: String) -> TestCase {
         let mut words = std::mem::take(&mut self.argv).into_iter().enumerate();
         let prefix = words

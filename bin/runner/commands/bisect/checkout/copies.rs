@@ -1,14 +1,16 @@
-//! Copies of the user's files, for what git cannot bring back.
+//! In-memory copies of the user's files, for whatever git cannot restore.
 //!
-//! git knows nothing of an untracked test. And it may write a tracked file with other line endings or permissions than the
-//! user's had, depending on settings such as `core.autocrlf` and `core.fileMode`.
+//! git cannot restore an untracked test. It may also write a tracked file with different line
+//! endings or permissions than the original, depending on settings such as `core.autocrlf` and
+//! `core.fileMode`.
 
 use std::fs::{self, Permissions};
 use std::path::Path;
 
 use super::super::error::BisectError;
 
-/// The size of the largest file that is copied, in bytes. Larger ones are hardly scripts, and copies are kept in memory.
+/// The maximum size of a copied file, in bytes. Copies are kept in memory, and larger files are
+/// unlikely to be scripts.
 const MAX_SIZE: u64 = 1 << 20;
 
 /// The content and the permissions of a regular file.
@@ -19,12 +21,12 @@ pub struct FileCopy {
 }
 
 impl FileCopy {
-    /// Copies a file. Returns `None` if it is too large, no regular file, or cannot be read.
+    /// Copies a file. Returns `None` if it is too large, not a regular file, or unreadable.
     pub fn take(path: &Path) -> Option<Self> {
         Self::take_up_to(path, MAX_SIZE)
     }
 
-    /// Copies a file as [`Self::take`] does, with another limit in bytes.
+    /// Like [`Self::take`], with a custom size limit in bytes.
     pub fn take_up_to(path: &Path, max_size: u64) -> Option<Self> {
         let found = path.symlink_metadata().ok()?;
         if !found.is_file() || found.len() > max_size {
@@ -36,7 +38,7 @@ impl FileCopy {
         })
     }
 
-    /// Whether the content is text, and so no compiled program.
+    /// Whether the content is text rather than a compiled program.
     pub fn is_text(&self) -> bool {
         !self.bytes.contains(&0)
     }

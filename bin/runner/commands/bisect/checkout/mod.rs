@@ -1,12 +1,14 @@
-//! The user's checkout during a bisection: it moves from commit to commit, and is afterwards as it was.
+//! Manages the user's checkout during a bisection: moves it from commit to commit, and restores it
+//! afterwards.
 //!
-//! `git bisect start` notes the branch of the repository and of each submodule, and what else must be brought back is
-//! [parked](parking) on disk. So [`reset`] can restore the checkout even after this process was killed.
+//! `git bisect start` records the branch of the repository and of each submodule, and anything else
+//! that must be restored is [shelved](shelf) on disk. This lets [`reset`] restore the checkout even
+//! after this process has been killed.
 
 mod copies;
 mod mover;
-mod parking;
-mod stand_in;
+mod shelf;
+mod substitute;
 
 use std::collections::HashSet;
 use std::ffi::OsStr;
@@ -15,19 +17,21 @@ use std::time::SystemTime;
 
 use self::copies::FileCopy;
 use self::mover::{MissingSubmodule, Mover};
-use self::parking::{Occupant, Parking};
+use self::shelf::{Occupant, Shelf};
 use super::error::BisectError;
 use super::git::Repository;
 use super::pinned::Pinned;
 
-/// The files in a git directory that show an unfinished command, which a checkout would abort.
+/// The files in a git directory that indicate an operation in progress, which a checkout would
+/// abort.
 const UNFINISHED: [(&str, &str); 3] = [
     ("MERGE_HEAD", "merge"),
     ("CHERRY_PICK_HEAD", "cherry-pick"),
     ("REVERT_HEAD", "revert"),
 ];
 
-/// The file in a git directory in which `git bisect start` notes the branch, or the commit if there is no branch.
+/// The file in a git directory where `git bisect start` records the branch, or the commit if HEAD
+/// is detached.
 const BISECT_START: &str = "BISECT_START";
 
 /// A repository with its submodules.
@@ -35,14 +39,15 @@ pub struct Checkout {
     repository: Repository,
     /// The commit that was checked out at the start.
     start: String,
-    /// The time of the start. A build has made the untracked files that are younger.
+    /// When the bisection started. Untracked files newer than this were created by a build.
     opened: SystemTime,
     mover: Mover,
     /// The absolute paths of the tracked files whose changes were saved or made by the bisection.
     known_changes: HashSet<PathBuf>,
-    /// The untracked tests and settings, by their absolute paths.
+    /// Copies of the untracked tests and settings, by absolute path.
     untracked: Vec<(PathBuf, FileCopy)>,
-    /// Repositories of tests that are no submodules, such as those that V8's `gclient sync` moves, with their commits.
+    /// Nested test repositories that are not submodules, such as those managed by V8's `gclient
+    /// sync`, with their original commits.
     others: Vec<(Repository, String)>,
 }
 
@@ -63,14 +68,14 @@ impl Checkout {
                 changes.push(prefix.join(path).display().to_string());
             }
             for path in member.unwatched()? {
-                // git hides the changes of such a file, but would discard them.
+                // git hides changes to such a file, but would still discard them.
                 if member.top.join(&path).is_file() {
                     let path = prefix.join(&path);
                     let marks = "marked assume-unchanged or skip-worktree";
                     changes.push(format!("{} ({marks})", path.display()));
                 }
             }
-            mover.leave_out_absent(member)?;
+            mover.record_absent(member)?;
         }
         if !changes.is_empty() {
             return Err(BisectError::Dirty(changes));
@@ -91,12 +96,12 @@ impl Checkout {
         &self.start
     }
 
-    /// Returns the top of the working tree.
+    /// Returns the root of the working tree.
     pub fn top(&self) -> &Path {
         &self.repository.top
     }
 
-    /// Notes the branch of each repository. If that succeeds, [`Self::restore`] must be called.
+    /// Records the branch of each repository. If this succeeds, [`Self::restore`] must be called.
     pub fn begin(&self) -> Result<(), BisectError> {
         let members = self.repository.with_submodules()?;
         for (index, member) in members.iter().enumerate() {
@@ -124,7 +129,8 @@ impl Checkout {
         Ok(files)
     }
 
-    /// Remembers the pinned files that the starting commit does not have, so that a later build cannot change them either.
+    /// Saves the pinned files that are not tracked in the starting commit, so that later builds
+    /// cannot change them either.
     pub fn remember_untracked(&mut self, pinned: &Pinned) -> Result<(), BisectError> {
         for path in &pinned.copies {
             if let Some(copy) = FileCopy::take_up_to(path, u64::MAX) {
@@ -152,7 +158,8 @@ impl Checkout {
                 .collect();
             for file in member.untracked(&files)? {
                 let file = member.top.join(file);
-                // What is ignored, compiled or new was made by the build, and must follow each commit.
+                // Skip files that are ignored, binary or new: they are build outputs, which must
+                // change with each commit.
                 let modified = file.metadata().and_then(|found| found.modified());
                 if modified.is_ok_and(|time| time < self.opened)
                     && let Some(copy) = FileCopy::take(&file)
@@ -165,7 +172,8 @@ impl Checkout {
         Ok(())
     }
 
-    /// Checks out a commit with its submodules, and returns those that it cannot have.
+    /// Checks out a commit and its submodules. Returns the submodules that could not be checked
+    /// out.
     pub fn switch(&mut self, commit: &str) -> Result<Vec<MissingSubmodule>, BisectError> {
         self.save_changes()?;
         self.mover.check_out(&self.repository, commit)?;
@@ -173,13 +181,13 @@ impl Checkout {
         Ok(std::mem::take(&mut self.mover.missing))
     }
 
-    /// Puts the pinned files of the starting commit in place, until the next [`Self::switch`].
+    /// Overlays the pinned files from the starting commit, until the next [`Self::switch`].
     pub fn pin(&mut self, pinned: &Pinned) -> Result<(), BisectError> {
-        self.take(&self.start.clone(), pinned)
+        self.overlay(&self.start.clone(), pinned)
     }
 
-    /// Puts some files of a commit in place, until the next [`Self::switch`].
-    pub fn take(&mut self, commit: &str, files: &Pinned) -> Result<(), BisectError> {
+    /// Overlays `files` from `commit`, until the next [`Self::switch`].
+    pub fn overlay(&mut self, commit: &str, files: &Pinned) -> Result<(), BisectError> {
         self.save_changes()?;
         self.mover.overlay(&self.repository, commit, files)?;
         self.mover.missing.clear();
@@ -193,7 +201,7 @@ impl Checkout {
         Ok(())
     }
 
-    /// Undoes what a build has done to the files of [`Self::remember_untracked`].
+    /// Reverts any changes that a build made to the files saved by [`Self::remember_untracked`].
     fn put_back_untracked(&self) -> Result<(), BisectError> {
         for (other, commit) in &self.others {
             if other.commit("HEAD")?.is_some_and(|head| head != *commit) {
@@ -204,40 +212,40 @@ impl Checkout {
             if copy.matches(file) {
                 continue;
             }
-            // The change may also be an edit of the user.
+            // The user may have made this change, so save it as a git object first.
             if file.is_file() {
                 let command = ["hash-object", "-w", "--no-filters", "--"].map(OsStr::new);
                 let id = self
                     .repository
                     .text(command.into_iter().chain([file.as_os_str()]))?;
                 let file = shown(&self.repository, file).display();
-                notice!("  A change of {file} is undone; 'git show {id}' has it.");
+                notice!("  Reverted {file}; see 'git show {id}' for the change.");
             }
             copy.put(file)?;
         }
         Ok(())
     }
 
-    /// Saves the changes of tracked files that are about to be discarded. Most likely a build has made them, but the user may
-    /// have edited a file meanwhile.
+    /// Saves changes to tracked files before they are discarded. They most likely come from a
+    /// build, but the user may have edited a file in the meantime.
     fn save_changes(&mut self) -> Result<(), BisectError> {
         for member in self.repository.with_submodules()? {
-            let mut news = Vec::new();
+            let mut unsaved = Vec::new();
             for path in member.changes(false)? {
                 let place = member.top.join(path);
                 // A deleted file has nothing to save.
-                if parking::exists(&place) && self.known_changes.insert(place.clone()) {
-                    news.push(place);
+                if shelf::exists(&place) && self.known_changes.insert(place.clone()) {
+                    unsaved.push(place);
                 }
             }
-            if let Some(first) = news.first() {
-                stash(&member, shown(&self.repository, first), news.len());
+            if let Some(first) = unsaved.first() {
+                stash(&member, shown(&self.repository, first), unsaved.len());
             }
         }
         Ok(())
     }
 
-    /// Goes back to where the bisection began. Returns whether another commit was checked out.
+    /// Restores the original checkout. Returns whether a different commit had been checked out.
     pub fn restore(&mut self) -> Result<bool, BisectError> {
         let has_moved = self.repository.commit("HEAD")?.as_ref() != Some(&self.start);
         let missing = self.switch(&self.start.clone())?;
@@ -246,24 +254,25 @@ impl Checkout {
         }
         self.put_back_untracked()?;
         for member in self.repository.with_submodules()? {
-            // What is still parked has no place in the starting commit, so a build has made it.
-            Parking::of(&member).discard()?;
+            // Anything still shelved does not belong in the starting commit, so it came from a
+            // build.
+            Shelf::of(&member).discard()?;
             member.run(["bisect", "reset"])?;
         }
         Ok(has_moved)
     }
 }
 
-/// Restores a checkout after `runner bisect` was killed, also if `git bisect reset` has done a part of that. Returns whether
-/// there was anything to do.
+/// Restores a checkout after `runner bisect` was killed, even if `git bisect reset` has already
+/// done part of the work. Returns whether there was anything to do.
 ///
-/// The user may have worked in it since. So only a repository that is still being bisected is moved, and nothing is
-/// deleted to make room for a parked file.
+/// The user may have worked in the checkout since then, so this only moves repositories that are
+/// still being bisected, and never deletes a file to make room for a shelved one.
 pub fn reset(repository: &Repository) -> Result<bool, BisectError> {
-    let parking = Parking::of(repository);
-    let mut has_worked = parking.is_in_use();
+    let shelf = Shelf::of(repository);
+    let mut did_work = shelf.is_in_use();
     if let Some(start) = bisection_start(repository)? {
-        has_worked = true;
+        did_work = true;
         let changes = repository.changes(false)?;
         if let Some(first) = changes.first() {
             stash(repository, first, changes.len());
@@ -273,23 +282,23 @@ pub fn reset(repository: &Repository) -> Result<bool, BisectError> {
         repository.run(["bisect", "reset"])?;
     }
     let index = repository.index()?;
-    parking.bring_back(&index, Occupant::Keep)?;
+    shelf.restore(&index, Occupant::Keep)?;
     for (path, _) in index.submodules() {
         if let Some(submodule) = repository.nested(path) {
-            has_worked |= reset(&submodule)?;
+            did_work |= reset(&submodule)?;
         }
     }
-    if parking.is_in_use() {
-        return Err(BisectError::StillParked(parking.dir().to_owned()));
+    if shelf.is_in_use() {
+        return Err(BisectError::StillShelved(shelf.dir().to_owned()));
     }
-    parking.discard()?;
-    Ok(has_worked)
+    shelf.discard()?;
+    Ok(did_work)
 }
 
-/// Fails if a bisection or another command of git is unfinished in a repository.
+/// Fails if a bisection or another git operation is in progress in a repository.
 fn check_idle(repository: &Repository) -> Result<(), BisectError> {
     let git_dir = &repository.git_dir;
-    if git_dir.join(BISECT_START).exists() || Parking::of(repository).is_in_use() {
+    if git_dir.join(BISECT_START).exists() || Shelf::of(repository).is_in_use() {
         return Err(BisectError::InProgress(repository.top.clone()));
     }
     for (file, command) in UNFINISHED {
@@ -300,21 +309,21 @@ fn check_idle(repository: &Repository) -> Result<(), BisectError> {
     Ok(())
 }
 
-/// Returns the commit at which the bisection of a repository began, if one is in progress.
+/// Returns the commit at which a repository's bisection started, if one is in progress.
 fn bisection_start(repository: &Repository) -> Result<Option<String>, BisectError> {
     let Ok(noted) = flotilla_os::read(&repository.git_dir.join(BISECT_START)) else {
         return Ok(None);
     };
     let noted = String::from_utf8_lossy(noted.trim_ascii_end());
-    // A tag may have the name of the branch.
+    // Try the branch first, since a tag may have the same name.
     match repository.commit(&format!("refs/heads/{noted}"))? {
         Some(commit) => Ok(Some(commit)),
         None => repository.commit(&noted),
     }
 }
 
-/// Saves the changes of a repository as a stash that is on no list, and tells the user of it. `first` is one of `count`
-/// changed files.
+/// Saves a repository's changes as a dangling stash commit and tells the user its id. `first` is
+/// one of the `count` changed files.
 fn stash(repository: &Repository, first: &Path, count: usize) {
     let files = match count {
         1 => first.display().to_string(),
@@ -322,12 +331,14 @@ fn stash(repository: &Repository, first: &Path, count: usize) {
     };
     match repository.text(["stash", "create"]) {
         Ok(id) if id.is_empty() => {}
-        Ok(id) => notice!("  Changes of {files} will be undone; 'git stash apply {id}' has them."),
-        Err(error) => notice!("runner: warning: cannot save the changes of {files}: {error}"),
+        Ok(id) => {
+            notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.")
+        }
+        Err(error) => notice!("runner: warning: cannot save the changes to {files}: {error}"),
     }
 }
 
-/// Returns a path as the user knows it: relative to the top of the repository.
+/// Returns a path for display, relative to the repository root.
 fn shown<'a>(repository: &Repository, path: &'a Path) -> &'a Path {
     path.strip_prefix(&repository.top).unwrap_or(path)
 }

@@ -1,4 +1,4 @@
-//! Moves a working tree and its submodules to a commit, or only its pinned files.
+//! Moves a working tree and its submodules to a commit, or overlays just the pinned files.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -9,24 +9,24 @@ use super::super::error::BisectError;
 use super::super::git::{Entries, Entry, Repository};
 use super::super::pinned::Pinned;
 use super::copies::FileCopy;
-use super::parking::{self, Occupant, Parking};
-use super::stand_in::{Declared, is_stand_in};
+use super::shelf::{self, Occupant, Shelf};
+use super::substitute::{SubmoduleConfig, is_substitute};
 
-/// A submodule that cannot be given the commit that its parent names.
+/// A submodule that cannot be checked out at the commit that its parent records.
 #[derive(Debug)]
 pub struct MissingSubmodule {
     /// The absolute path of the submodule.
     pub path: PathBuf,
-    /// The path of the submodule as the user knows it.
+    /// The submodule's path, for display.
     shown: PathBuf,
     cause: Cause,
 }
 
 #[derive(Debug)]
 enum Cause {
-    /// The repository of the submodule lacks the commit with this id.
+    /// The submodule's repository lacks the commit with this id.
     NoCommit(String),
-    /// There is no repository of the submodule with this name.
+    /// The submodule with this name has no repository.
     NoRepository(String),
 }
 
@@ -40,53 +40,56 @@ impl fmt::Display for MissingSubmodule {
             ),
             Cause::NoRepository(name) => write!(
                 f,
-                "the submodule {path} was never cloned; let the build run 'git submodule update --init', or do without \
+                "the submodule {path} was never cloned; let the build run 'git submodule update --init', or skip \
                  it: 'git config submodule.{name}.update none'"
             ),
         }
     }
 }
 
-/// Moves working trees. It never deletes or overwrites an untracked file of the user, but discards changes of tracked ones.
+/// Moves working trees between commits. Never deletes or overwrites the user's untracked files, but
+/// discards changes to tracked files.
 pub struct Mover {
-    /// The top of the outermost repository.
+    /// The root of the outermost repository.
     top: PathBuf,
-    /// The directory in which the bisection was started. It is kept in commits that lack it.
+    /// The directory in which the bisection was started. It is kept even in commits that lack it.
     here: PathBuf,
-    /// The absolute paths of the submodules and files that the user has not checked out. They stay that way.
-    left_out: HashSet<PathBuf>,
-    /// The first version that was replaced of each tracked file, by its absolute path.
+    /// The absolute paths of the submodules and files that the user has not checked out. They stay
+    /// that way.
+    absent: HashSet<PathBuf>,
+    /// The original version of each tracked file that has been replaced, by absolute path.
     originals: HashMap<PathBuf, (Entry, FileCopy)>,
-    /// The submodules that could not be moved since this was last emptied.
+    /// The submodules that could not be moved since this list was last cleared.
     pub missing: Vec<MissingSubmodule>,
 }
 
 impl Mover {
-    /// Creates the mover of the repository with this top.
+    /// Creates a mover for the repository rooted at `top`.
     pub fn new(top: PathBuf, here: PathBuf) -> Self {
         Self {
             top,
             here,
-            left_out: HashSet::new(),
+            absent: HashSet::new(),
             originals: HashMap::new(),
             missing: Vec::new(),
         }
     }
 
-    /// Notes the submodules that are not initialized in a repository, and the files that a sparse checkout leaves out.
-    pub fn leave_out_absent(&mut self, repository: &Repository) -> Result<(), BisectError> {
+    /// Records a repository's uninitialized submodules and the files that a sparse checkout
+    /// excludes.
+    pub fn record_absent(&mut self, repository: &Repository) -> Result<(), BisectError> {
         for (path, _) in repository.index()?.submodules() {
             if repository.nested(path).is_none() {
-                self.left_out.insert(repository.top.join(path));
+                self.absent.insert(repository.top.join(path));
             }
         }
         for path in repository.unwatched()? {
-            self.left_out.insert(repository.top.join(path));
+            self.absent.insert(repository.top.join(path));
         }
         Ok(())
     }
 
-    /// Checks out a commit, and in each submodule the commit that it names.
+    /// Checks out a commit, including its submodules.
     pub fn check_out(&mut self, repository: &Repository, commit: &str) -> Result<(), BisectError> {
         let target = self.check_out_alone(repository, commit)?;
         self.finish(repository, &target, None)?;
@@ -97,7 +100,7 @@ impl Mover {
         Ok(())
     }
 
-    /// Moves the submodule that `commit` has at `path` to its commit `id`, or notes that it is missing.
+    /// Moves the submodule at `path` in `commit` to its commit `id`, or records it as missing.
     fn check_out_submodule(
         &mut self,
         parent: &Repository,
@@ -108,12 +111,12 @@ impl Mover {
         let mut submodule = parent.nested(path);
         if submodule.is_none() {
             let place = parent.top.join(path);
-            // git makes a directory for each submodule that a sparse checkout does not leave out.
-            if self.left_out.contains(&place) || !place.is_dir() {
+            // git creates a directory for every submodule that a sparse checkout does not exclude.
+            if self.absent.contains(&place) || !place.is_dir() {
                 return Ok(());
             }
-            let declared = Declared::find(parent, commit, path);
-            submodule = declared.create_stand_in(parent, path, id)?;
+            let declared = SubmoduleConfig::find(parent, commit, path);
+            submodule = declared.create_substitute(parent, path, id)?;
             if submodule.is_none() && declared.is_wanted {
                 self.note_missing(place, Cause::NoRepository(declared.name));
             }
@@ -122,9 +125,9 @@ impl Mover {
             return Ok(());
         };
         if submodule.commit(id)?.is_none() {
-            // An empty stand-in would keep the build from cloning the submodule.
-            if is_stand_in(&submodule.top) {
-                parking::remove(&submodule.top)?;
+            // An empty substitute would prevent the build from cloning the submodule.
+            if is_substitute(&submodule.top) {
+                shelf::remove(&submodule.top)?;
             }
             self.note_missing(submodule.top, Cause::NoCommit(id.to_owned()));
             return Ok(());
@@ -137,8 +140,9 @@ impl Mover {
         self.missing.push(MissingSubmodule { path, shown, cause });
     }
 
-    /// Makes the pinned files those of a commit, also in submodules, and leaves all others as they are. The changes are
-    /// staged, so that any later checkout undoes them.
+    /// Replaces the pinned files, including those in submodules, with their versions from `commit`,
+    /// and leaves all other files alone. The changes are staged, so that any later checkout reverts
+    /// them.
     pub fn overlay(
         &mut self,
         repository: &Repository,
@@ -149,9 +153,9 @@ impl Mover {
         let source = repository.tree(commit)?;
         let is_taken = |path: &Path| {
             let place = repository.top.join(path);
-            // A submodule that both have is overlaid by itself, below.
+            // A submodule that exists in both is overlaid recursively, below.
             let is_shared = current.has_submodule(path) && source.has_submodule(path);
-            pinned.touches(&place) && !is_shared && !self.left_out.contains(&place)
+            pinned.touches(&place) && !is_shared && !self.absent.contains(&place)
         };
         let kept = current.0.iter().filter(|(path, _)| !is_taken(path));
         let taken = source.0.iter().filter(|(path, _)| is_taken(path));
@@ -182,8 +186,8 @@ impl Mover {
         Ok(())
     }
 
-    /// Checks out a commit in one repository, and leaves its submodules and what is parked as they are. Returns the commit's
-    /// entries.
+    /// Checks out a commit in a single repository, without touching its submodules or restoring
+    /// shelved files. Returns the commit's entries.
     pub fn check_out_alone(
         &mut self,
         repository: &Repository,
@@ -201,14 +205,14 @@ impl Mover {
         Ok(target)
     }
 
-    /// Saves what git would destroy on the way from the index to `target`.
+    /// Saves whatever git would destroy when moving from the index to `target`.
     fn prepare(
         &mut self,
         repository: &Repository,
         current: &Entries,
         target: &Entries,
     ) -> Result<(), BisectError> {
-        let parking = Parking::of(repository);
+        let shelf = Shelf::of(repository);
         let changed: HashSet<PathBuf> = repository.changes(false)?.into_iter().collect();
         let mut leaving = HashSet::new();
         for (path, entry) in &current.0 {
@@ -217,7 +221,7 @@ impl Mover {
             }
             let place = repository.top.join(path);
             if entry.is_submodule() && !target.has_submodule(path) {
-                put_away_submodule(repository, &parking, path)?;
+                remove_submodule(repository, &shelf, path)?;
             }
             if !changed.contains(path)
                 && !self.originals.contains_key(&place)
@@ -231,24 +235,25 @@ impl Mover {
             if current.get(path).is_some() {
                 continue;
             }
-            // Where case makes no difference, a file that is renamed from `a` to `A` seems to be in its own way.
-            let has_twin = leaving.contains(&path.as_os_str().to_ascii_lowercase());
-            if !(has_twin && repository.is_set("core.ignoreCase")) {
-                parking.make_room(path, current)?;
+            // On a case-insensitive file system, a file renamed from `a` to `A` would look like an
+            // untracked file at the new path, and must not be shelved.
+            let is_case_rename = leaving.contains(&path.as_os_str().to_ascii_lowercase());
+            if !(is_case_rename && repository.is_set("core.ignoreCase")) {
+                shelf.make_room(path, current)?;
             }
         }
         Ok(())
     }
 
-    /// Brings back what [`Self::prepare`] has saved, as far as it belongs in a tree with these entries. With `pinned`, other
-    /// tracked files stay as the build has left them.
+    /// Restores the files saved by [`Self::prepare`] that belong in a tree with these entries. If
+    /// `pinned` is given, tracked files outside it stay as the build left them.
     fn finish(
         &self,
         repository: &Repository,
         entries: &Entries,
         pinned: Option<&Pinned>,
     ) -> Result<(), BisectError> {
-        Parking::of(repository).bring_back(entries, Occupant::Delete)?;
+        Shelf::of(repository).restore(entries, Occupant::Delete)?;
         let mut rewritten = Vec::new();
         for (place, (entry, copy)) in &self.originals {
             if let Ok(path) = place.strip_prefix(&repository.top)
@@ -261,13 +266,15 @@ impl Mover {
                 rewritten.push(path);
             }
         }
-        // git takes a file whose size has changed for modified, until it has read it again.
+        // Refresh the index, because git treats a file whose size has changed as modified until it
+        // rereads the file.
         repository.run_for_each(&["update-index", "--"], &rewritten)?;
         Ok(())
     }
 
-    /// Makes sure that this process is in the directory in which it was started, and returns that. A build may have deleted it,
-    /// and so does git before 2.35. If a commit has a file in its place, this returns the top.
+    /// Changes to the directory in which this process was started, recreating it if necessary, and
+    /// returns it. A build may have deleted it, as does git before 2.35. Falls back to the
+    /// repository root if the commit has a file at that path.
     pub fn enter_here(&self) -> Result<&Path, BisectError> {
         let dir = match flotilla_os::create_dirs(&self.here) {
             Ok(()) => &self.here,
@@ -278,20 +285,21 @@ impl Mover {
     }
 }
 
-/// Takes a submodule out of the working tree.
-fn put_away_submodule(
+/// Removes a submodule from the working tree.
+fn remove_submodule(
     parent: &Repository,
-    parking: &Parking<'_>,
+    shelf: &Shelf<'_>,
     path: &Path,
 ) -> Result<(), BisectError> {
     let place = parent.top.join(path);
-    if is_stand_in(&place) {
-        return parking::remove(&place);
+    if is_substitute(&place) {
+        return shelf::remove(&place);
     }
-    parking.park_submodule(path)
+    shelf.shelve_submodule(path)
 }
 
-/// Changes the index from `current` to `target`, and writes the files that differ as well as the `overwritten` ones.
+/// Changes the index from `current` to `target`, and writes the files that differ as well as the
+/// `overwritten` ones.
 fn stage_and_write(
     repository: &Repository,
     current: &Entries,
@@ -305,7 +313,8 @@ fn stage_and_write(
         if target.get(path).is_some() {
             continue;
         }
-        // `git rm` would edit .gitmodules for a submodule, and refuses a file that a sparse checkout leaves out.
+        // Only unstage these: `git rm` would edit .gitmodules for a submodule, and rejects files
+        // that a sparse checkout excludes.
         if entry.is_submodule() || unwatched.contains(path) {
             let _ = fs::remove_dir(repository.top.join(path));
             unstaged.push(path);

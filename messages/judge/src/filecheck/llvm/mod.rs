@@ -1,7 +1,8 @@
-//! CHECK lines by the rules of LLVM's FileCheck with its default options, for custom suites.
+//! Matches CHECK lines the way LLVM's FileCheck does with its default options. Used by custom
+//! suites.
 //!
-//! This follows `llvm/lib/FileCheck/FileCheck.cpp` of LLVM 14. Whatever is not implemented fails the test with a message
-//! that says so. So an output that LLVM rejects never passes here.
+//! This follows `llvm/lib/FileCheck/FileCheck.cpp` in LLVM 14. Unimplemented features fail the test
+//! with an explanation, so output that LLVM rejects never passes here.
 
 mod parse;
 mod posix;
@@ -16,7 +17,7 @@ use super::pattern::CheckError;
 use super::{Failure, shown};
 use crate::text::quoted;
 
-/// Returns why an output does not satisfy the CHECK lines of a test, if it does not.
+/// Returns the failure reason if `output` does not satisfy the test's CHECK lines.
 pub(crate) fn failure(output: &[u8], test: &[u8]) -> Option<String> {
     check(output, test).err().map(|failure| failure.to_string())
 }
@@ -49,7 +50,7 @@ fn check(output: &[u8], test: &[u8]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Replaces CR LF by LF, and each run of spaces and tabs by one space.
+/// Normalises CR LF to LF, and collapses each run of spaces and tabs to one space.
 fn canonical(text: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
     for (index, &byte) in text.iter().enumerate() {
@@ -72,7 +73,7 @@ impl Matcher<'_> {
     /// Matches the directives up to a label, in the part of the output that ends with that label.
     fn check_block(&mut self, block: &[Directive], part: Range<usize>) -> Result<(), Failure> {
         let Range { mut start, end } = part;
-        // A CHECK-NOT applies up to the next match, so it is checked only once that is known.
+        // A CHECK-NOT applies up to the next match, so defer it until that match is found.
         let mut forbidden: &[Directive] = &[];
         let is_group = |one: &Directive, next: &Directive| {
             one.kind == next.kind && matches!(one.kind, DirectiveKind::Not | DirectiveKind::Dag)
@@ -105,7 +106,7 @@ impl Matcher<'_> {
             DirectiveKind::Count(count) => {
                 for _ in 1..count {
                     let next = self.require(directive, found.end..within.end)?;
-                    // A match without text would repeat for ever.
+                    // An empty match would repeat forever.
                     if next.end == found.end {
                         break;
                     }
@@ -130,7 +131,8 @@ impl Matcher<'_> {
         Ok(found)
     }
 
-    /// Matches adjacent CHECK-DAGs, whose matches must not overlap. Returns the range that covers all of them.
+    /// Matches adjacent CHECK-DAGs, whose matches must not overlap. Returns the range that covers
+    /// all of them.
     fn match_unordered(
         &mut self,
         group: &[Directive],
@@ -189,10 +191,11 @@ impl Matcher<'_> {
         if source.is_empty() {
             return Err(unchecked(CheckError::Unsupported));
         }
-        // As in LLVM, `^` and `$` also match at the ends of the part.
+        // Search a slice, so that `^` and `$` also match at the ends of the range, as in LLVM.
         let part = &self.text[within.clone()];
         let found = posix::find(&source, part, &mut self.variables).map_err(unchecked)?;
-        // The match of CHECK-EMPTY begins with the line break before the empty line.
+        // The match of CHECK-EMPTY begins with the line break before the empty line. Exclude that
+        // byte, so that it counts as the one line break since the previous match.
         let skipped = usize::from(directive.kind == DirectiveKind::Empty);
         Ok(found.map(|found| within.start + found.start + skipped..within.start + found.end))
     }

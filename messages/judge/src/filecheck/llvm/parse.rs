@@ -9,8 +9,9 @@ use crate::filecheck::Failure;
 use crate::filecheck::directive::{Directive, DirectiveKind, Piece, SyntaxError, ValueKind};
 use crate::text::constant_regex;
 
-/// The first directive or comment of a line, at the start of a word. LLVM ignores unknown suffixes, because they may
-/// belong to another prefix, but rejects a malformed count and any combination with NOT.
+/// The first directive or comment of a line, at the start of a word. LLVM ignores unknown suffixes,
+/// because they may belong to another prefix, but rejects a malformed count and any combination
+/// with NOT.
 static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
     let known =
         r"(?:-(?<kind>NEXT|SAME|NOT|DAG|LABEL|EMPTY|COUNT-[0-9]+))?(?<end>:|\{LITERAL\}:|\{)";
@@ -20,17 +21,18 @@ static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
-/// The start of a regular expression or a substitution. Of three brackets, the first is literal.
+/// Matches the start of a regular expression or a substitution. In `[[[`, the first bracket is
+/// literal.
 static OPENING: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\{\{|\[\[+"));
 
-/// The supported substitutions, after their opening brackets.
+/// Matches a supported substitution, starting after its opening brackets.
 static SUBSTITUTION: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r"^(?:@LINE(?<offset>[+-][1-9][0-9]{0,8})?\]\]|(?<name>[a-zA-Z_][a-zA-Z0-9_]*)(?:\]\]|:(?<regex>(?:[^\[\]\\]|\\.|\[(?:[^\[\]\\]|\\.|\[:[a-z]+:\])*\])+)\]\]))",
     )
 });
 
-/// Returns the directives of a test whose whitespace is canonical.
+/// Parses the directives in a test. Its whitespace must already be canonicalised.
 pub(super) fn directives(test: &[u8]) -> Result<Vec<Directive>, Failure> {
     let mut found = Vec::new();
     let mut has_previous_match = false;
@@ -79,7 +81,7 @@ fn directive(text: &str, line: usize) -> Result<Option<Directive>, SyntaxError> 
         }
         (DirectiveKind::Empty, _) if pattern.is_empty() => vec![Piece::Regex(r"\n$".into())],
         (DirectiveKind::Empty, _) => return Err(unsupported()),
-        // Labels are matched before any variable has a value.
+        // Labels are matched before any variable has a value, so they cannot use variables.
         (DirectiveKind::Label, Some(":")) if pattern.contains("[[") => return Err(unsupported()),
         (_, Some(":")) => pieces(pattern, line)?,
         _ => vec![Piece::Literal(pattern.into())],
@@ -92,7 +94,7 @@ fn directive(text: &str, line: usize) -> Result<Option<Directive>, SyntaxError> 
     }))
 }
 
-/// Splits a pattern. The regular expressions in the pieces have the syntax of the crate `regex`.
+/// Splits a pattern into pieces, translating regular expressions to the `regex` crate's syntax.
 fn pieces(pattern: &str, line: usize) -> Result<Vec<Piece>, SyntaxError> {
     let unsupported = || SyntaxError::Unsupported(pattern.into());
     let translated = |regex| posix::translate(regex).ok_or_else(unsupported);
@@ -111,7 +113,7 @@ fn pieces(pattern: &str, line: usize) -> Result<Vec<Piece>, SyntaxError> {
         let found = SUBSTITUTION.captures(rest).ok_or_else(unsupported)?;
         let part = |name| found.name(name).map(|part| part.as_str());
         pieces.push(match (part("name"), part("regex")) {
-            // A use on the line of the definition would be a back reference.
+            // Using a variable on the line that defines it would require a backreference.
             (Some(name), _) if defined.contains(&name) => return Err(unsupported()),
             (Some(name), None) => Piece::Variable(name.into()),
             (Some(name), Some(regex)) => {

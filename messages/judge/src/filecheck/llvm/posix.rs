@@ -1,4 +1,5 @@
-//! POSIX extended regular expressions, as LLVM's `Regex` matches them: on bytes, and with the longest match.
+//! POSIX extended regular expressions with the semantics of LLVM's `Regex`: byte-oriented and
+//! leftmost-longest.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -14,9 +15,10 @@ use regex_automata::{Anchored, Input, MatchKind};
 use crate::filecheck::pattern::CheckError;
 use crate::text::constant_regex;
 
-/// The expressions that mean the same to LLVM and to the crate `regex`. This leaves out back references, escaped letters,
-/// repeated repetitions, counts above 199, `[:cntrl:]`, backslashes in sets, and all that is not ASCII.
-static COMMON: LazyLock<Regex> = LazyLock::new(|| {
+/// Matches the expressions that LLVM and the `regex` crate interpret identically. This excludes
+/// backreferences, escaped letters, stacked quantifiers, counts above 199, `[:cntrl:]`, backslashes
+/// in character classes, and non-ASCII text.
+static SUPPORTED_SYNTAX: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r"(?x) ^ (?: [(|^$] | (?:
             [\ -~&&[^\\\[({|^$*+?]]
@@ -29,24 +31,26 @@ static COMMON: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 
-/// What LLVM rejects or treats otherwise, in an expression without escapes: an empty alternative, a count of zero, and a
-/// repeated anchor.
-static DIFFERENT: LazyLock<Regex> =
+/// Matches constructs that LLVM rejects or interprets differently: an empty alternative, a count of
+/// zero, and a quantified anchor. Escapes must be removed first.
+static INCOMPATIBLE_SYNTAX: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"(?:^|[(|])(?:[|)]|$)|\{0+(?:,0+)?\}|[$^]\)+[*+?{]"));
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\."));
 
-/// The start of a negated set, or else an escaped character, which must not be taken for such a start.
+/// Matches the start of a negated character class. Also consumes escapes, so that `\[^` is not
+/// mistaken for one.
 static NEGATION: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\.|\[\^-?"));
 
-/// Translates an expression to the syntax of the crate `regex`. Returns `None` if it is invalid or not supported.
+/// Translates an expression to the `regex` crate's syntax. Returns `None` if it is invalid or
+/// unsupported.
 pub(super) fn translate(posix: &str) -> Option<String> {
-    if !COMMON.is_match(posix)
-        || DIFFERENT.is_match(&ESCAPE.replace_all(posix, "x"))
+    if !SUPPORTED_SYNTAX.is_match(posix)
+        || INCOMPATIBLE_SYNTAX.is_match(&ESCAPE.replace_all(posix, "x"))
         || regex_syntax::parse(posix).is_err()
     {
         return None;
     }
-    // A negated set does not match a line break.
+    // In LLVM, a negated class does not match a line break, so add `\n` to each one.
     let translated = NEGATION.replace_all(posix, |found: &Captures<'_>| match &found[0] {
         start @ ("[^" | "[^-") => format!(r"{start}\n"),
         escaped => escaped.to_owned(),
@@ -61,11 +65,11 @@ pub(super) fn push_literal(out: &mut String, bytes: &[u8]) {
     }
 }
 
-/// Returns the leftmost and longest match of a [translated](translate) expression, and stores the text of its named groups
-/// in `variables`.
+/// Returns the leftmost and longest match of a [translated](translate) expression, and stores the
+/// text of its named groups in `variables`.
 ///
 /// # Errors
-/// The expression is too large, or what its groups capture may differ from LLVM.
+/// Fails if the expression is too large, or if its captures might differ from LLVM's.
 pub(super) fn find<'t>(
     source: &str,
     text: &'t [u8],
@@ -79,7 +83,8 @@ pub(super) fn find<'t>(
     let Some(captures) = regex.captures(text) else {
         return Ok(None);
     };
-    // The crate prefers the first alternative that matches, and POSIX the longest one.
+    // The `regex` crate prefers the first matching alternative, whereas POSIX prefers the longest,
+    // so find the end of the longest match separately.
     let first = captures.get_match();
     let end = longest_end(source, text, first.start()).ok_or(CheckError::Unsupported)?;
     for name in regex.capture_names().flatten() {
@@ -94,8 +99,8 @@ pub(super) fn find<'t>(
     Ok(Some(first.start()..end))
 }
 
-/// An alternative, followed by a repetition or another alternative in a later group. The same text may then be divided
-/// among the groups in several ways.
+/// Matches an alternation followed by a quantifier or another alternation in a later group. The
+/// same text could then be split among the groups in several ways.
 static AMBIGUOUS: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\|.*\).*(?:[|*+{]|[^(]\?)"));
 
 fn longest_end(source: &str, text: &[u8], start: usize) -> Option<usize> {

@@ -1,7 +1,8 @@
-//! Reads the Test Anything Protocol, versions 13 and 14 (<https://testanything.org/tap-version-14-specification.html>).
+//! Reads the Test Anything Protocol, versions 13 and 14
+//! (<https://testanything.org/tap-version-14-specification.html>).
 //!
-//! Each test point is a subtest. Nested ones are indented by four spaces, and come before the test point of their parent.
-//! They are named `parent > child`. Lines that are not TAP are ignored.
+//! Each test point is a subtest. Nested test points are indented by four spaces, come before their
+//! parent, and are named `parent > child`. Lines that are not TAP are ignored.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -11,24 +12,25 @@ use regex::{Captures, Regex};
 
 use super::records::Records;
 use crate::checks::exit_failure;
-use crate::crash::is_violent;
+use crate::crash::is_abnormal_exit;
 use crate::text::constant_regex;
 
-/// A test point. A `#` begins a directive only after whitespace. node-tap appends the duration, which must not become
-/// part of the name.
+/// A test point. A `#` begins a directive only after whitespace. node-tap appends the duration,
+/// which must not become part of the name.
 static TEST_POINT: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r"^(?<not>not )?ok(?:\s+(?<number>[0-9]+))?(?:\s+-)?(?<name>\s.*?)??(?:\s+#\s*(?<directive>(?i:skip|todo\b).*)|\s+# time=\S+)?$",
     )
 });
-/// The directives that excuse a failure. After `ok`, TAP also allows words such as `Skipped:`.
+/// The directives that make a failure acceptable. After `ok`, TAP also allows variants such as
+/// `Skipped:`.
 static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|todo)\b"));
-/// The lines that must not be overlooked, however they are indented.
+/// Matches failure lines that must not be ignored, regardless of their indentation.
 static FAILURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
 static PLAN: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^1\.\.(?<count>[0-9]+)\s*(?:#\s*(?<reason>.*))?$"));
-/// The key of a YAML block that explains a failure. A value on further lines begins with `|` or `>`.
+/// Matches the YAML key that explains a failure. A multi-line value starts with `|` or `>`.
 static MESSAGE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^(?:error|message):\s*(?:[|>]-?$)?(?<text>.*)"));
 static ESCAPE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\([\\#])"));
@@ -38,10 +40,10 @@ const INDENT: usize = 4;
 /// The deepest level of nesting. Text that is indented further is not TAP.
 const MAX_DEPTH: usize = 100;
 
-/// Why the output as a whole does not pass, with the status for its harness.
+/// An error in the output as a whole: the status for the harness, and a message.
 type TapError = (SubtestStatus, String);
 
-/// Such a block may have swallowed failures.
+/// An unclosed YAML block is an error, because it may have swallowed failures.
 fn unclosed_yaml() -> TapError {
     (
         SubtestStatus::Error,
@@ -49,18 +51,18 @@ fn unclosed_yaml() -> TapError {
     )
 }
 
-/// The state between two lines.
+/// A line-by-line TAP parser.
 #[derive(Debug)]
 pub struct TapReader {
     root: String,
     exit: ExitRule,
-    /// The documents that are open, from the outermost one on.
+    /// The open documents, outermost first.
     documents: Vec<Document>,
     /// The indentation of the YAML block that is open.
     yaml: Option<usize>,
-    /// Whether the further lines of the block's current key belong to the message.
+    /// Whether continuation lines of the current YAML key belong to the message.
     is_in_message: bool,
-    /// The number of the current line, from 1.
+    /// The current 1-based line number.
     line: usize,
 }
 
@@ -103,12 +105,12 @@ impl TapReader {
         })
     }
 
-    /// Reads a line without its line break. Nothing counts after the first error.
+    /// Parses a line, without its terminator. Everything after the first error is ignored.
     pub fn read_line(&mut self, line: &str, records: &mut Records) {
         self.line += 1;
         let text = line.trim_start_matches(' ');
         let indent = line.len() - text.len();
-        if records.harness.is_some() || records.is_overfull || text.is_empty() {
+        if records.harness.is_some() || records.exceeds_limits || text.is_empty() {
             return;
         }
         let read = match self.yaml {
@@ -176,7 +178,8 @@ impl TapReader {
             if document.plan.replace(count).is_some() {
                 return Err((SubtestStatus::Error, "the TAP has two plans".into()));
             }
-            // Without a reason, no tests are more likely an accident than a skip.
+            // An empty plan without a reason is more likely an accident, so only treat it as a skip
+            // if it gives a reason.
             if (count, depth) == (0, 0) {
                 records.skipped = plan.name("reason").map(|reason| reason.as_str().into());
             }
@@ -216,7 +219,7 @@ impl TapReader {
             _ => SubtestStatus::Fail,
         };
 
-        // This is the parent of all deeper test points since the last one of its level.
+        // This test point is the parent of all deeper ones since the previous one at this level.
         let nested = self.documents.split_off(depth + 1);
         let start = nested
             .first()
@@ -230,7 +233,7 @@ impl TapReader {
             }
         }
         records.add(status, name, directive.into());
-        // A parent that has not passed explains why its children are incomplete.
+        // If the parent did not pass, its children are allowed to be incomplete.
         if status == SubtestStatus::Pass {
             nested.iter().try_for_each(Document::check_plan)?;
         }
@@ -248,7 +251,7 @@ impl TapReader {
         &mut self.documents[depth]
     }
 
-    /// Sets the result of the harness. Returns whether `exit` is right for the subtests.
+    /// Sets the harness's result. Returns whether `exit` is consistent with the subtests.
     pub fn finish(self, records: &mut Records, exit: Exit) -> bool {
         let ended = match self.yaml {
             Some(_) => Err(unclosed_yaml()),
@@ -256,17 +259,18 @@ impl TapReader {
         };
         let harness = ended.err().unwrap_or((SubtestStatus::Pass, String::new()));
         let (status, _) = records.harness.get_or_insert(harness);
-        // Most frameworks report failed subtests by their exit code too.
+        // Most frameworks also report failed subtests through their exit code, so accept any normal
+        // exit if a subtest failed.
         let has_failures = records
             .subtests
             .iter()
             .any(|subtest| subtest.status.is_failure());
-        let is_exit_right =
-            has_failures && !is_violent(exit) || exit_failure(exit, self.exit).is_none();
-        if *status != SubtestStatus::Pass || !is_exit_right {
+        let is_exit_consistent =
+            has_failures && !is_abnormal_exit(exit) || exit_failure(exit, self.exit).is_none();
+        if *status != SubtestStatus::Pass || !is_exit_consistent {
             records.skipped = None;
         }
-        is_exit_right
+        is_exit_consistent
     }
 }
 

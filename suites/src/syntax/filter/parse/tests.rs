@@ -65,7 +65,7 @@ fn errors_are_reported_with_their_place() {
             "expected an argument in brackets, as in suite(NAME)",
         ),
         ("suite()", 6, "expected an argument, as in suite(NAME)"),
-        ("slow(1)", 4, "'slow' has no argument"),
+        ("slow(1)", 4, "'slow' takes no argument"),
         ("name(/a(b/)", 7, "unclosed group"),
         ("name(/ab)", 5, "this '/' is not closed by another one"),
         (

@@ -10,7 +10,7 @@ use flotilla_net::discovery::OwnState;
 use flotilla_net::trust::Decision;
 
 use super::*;
-use crate::registry::search::HOST_PAUSE;
+use crate::registry::search::HOST_COOLDOWN;
 use crate::registry::{Input, OwnHint, TICK};
 use crate::status::LinkReport;
 
@@ -167,7 +167,7 @@ fn made_up_keys_whose_hints_all_name_one_victim_cannot_flood_it() {
     let made_up = 10..60;
     let mut registry = Registry::new(made_up.clone(), AddressBook::new());
     let mut dials = 0;
-    for serial in 1..=4 * HOST_PAUSE.as_secs() {
+    for serial in 1..=4 * HOST_COOLDOWN.as_secs() {
         for machine in made_up.clone() {
             let status_port = 1000 + u16::from(machine);
             registry.hinted(

@@ -1,4 +1,5 @@
-//! Whether a run is long enough to ask peers: their inputs have to be read and sent, which slows this machine down.
+//! Estimates whether a run is long enough to benefit from peers. Using them is not free: reading
+//! and sending their inputs slows this machine down.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,27 +7,32 @@ use std::time::Duration;
 use flotilla_messages::inputs::Digest;
 use flotilla_os::checksummed::{self, Magic};
 
-/// The time between two estimates. By the first one, tests without a history have shown whether they are short.
+/// The interval between estimates. It is long enough to tell whether tests without a history are
+/// short.
 pub(super) const ESTIMATE_EVERY: Duration = Duration::from_millis(100);
-/// The time to join that is assumed for a tree which has never been sent.
+/// The join time assumed for a tree that has never been sent.
 const DEFAULT_JOIN_TIME: Duration = Duration::from_millis(500);
-/// Less work than this is never worth the risk that a slow peer has the last test.
+/// With less remaining work than this, peers are not worth the risk that a slow one ends up with
+/// the last test.
 const MIN_RUN_LENGTH: Duration = Duration::from_secs(1);
-/// A run that lasts this long asks in any case: the estimate may be wrong, and the last join may have sent much more.
+/// A run that lasts this long always uses peers: the estimate may be wrong, and the previous join
+/// may have transferred much more data.
 const MAX_DELAY: Duration = Duration::from_secs(3);
 
 const MAGIC: Magic = *b"FLJOIN\0\x01";
-/// The size of a record: 8 bytes of the digest of a root's path, and 4 of milliseconds.
+/// The size of a record: 8 bytes of the root path's digest, and 4 bytes of milliseconds.
 const RECORD_SIZE: usize = 12;
 /// The number of trees that are remembered.
 const MAX_TREES: usize = 64;
 
-/// Whether to ask peers that take `join` to get ready, in a run of this `age` whose waiting tests would take `left`.
+/// Whether peers would save time, given the run's `age`, the estimated time `left` for its queued
+/// tests, and the time that a peer takes to `join`.
 pub(super) fn is_worthwhile(age: Duration, left: Duration, join: Duration) -> bool {
     age >= MAX_DELAY || left >= MIN_RUN_LENGTH.max(join.saturating_mul(2))
 }
 
-/// How long the first peer took to join the last run of a tree, from the start of the scan.
+/// The persisted time from the start of the scan until the first peer joined, in a tree's previous
+/// run.
 #[derive(Clone, Debug)]
 pub(super) struct JoinTime {
     file: PathBuf,

@@ -1,36 +1,42 @@
-//! How many leases a client may have at a time: enough that no job slot waits for it, and not many more.
+//! Estimates a client's credit, which is the number of leases that it may have outstanding: enough
+//! to keep every slot busy, and not many more.
 //!
-//! Tests of a tenth of a second need a short queue. Tests of a millisecond need a queue that lasts while news are
-//! collected and new leases are on their way; otherwise the slots are idle most of the time. The length of that way is
-//! not known, so a session whose queue ran empty before the next leases came doubles its queue.
+//! Tests that take 100 ms need only a short queue. Tests that take 1 ms need a queue that lasts
+//! while results are batched and new leases are in flight, or the slots sit idle most of the time.
+//! That round-trip time is unknown, so a session doubles its queue whenever it runs empty before
+//! the next leases arrive.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use flotilla_execution::pool::LocalPool;
 
-/// The minimum length of the queue in seconds: several batches of news, each of which is a message and its answer.
+/// The minimum length of the queue in seconds. Covers several batches of results, each of which
+/// takes a round trip.
 const MIN_QUEUE_SECONDS: f64 = 0.05;
-/// The maximum length of the queue in seconds: waiting leases must be withdrawn before another executor can run them.
-const MAX_AHEAD: f64 = 1.0;
-/// The maximum number of leases, however short the tests are: their cases take a few megabytes.
+/// The maximum length of the queue in seconds. It is kept short because queued leases must be
+/// withdrawn before another executor can run them.
+const MAX_QUEUE_SECONDS: f64 = 1.0;
+/// The maximum number of leases, however short the tests are. That many test cases take a few
+/// megabytes.
 const MAX_CREDIT: usize = 4096;
 /// The weight of a new test in the mean duration.
 const WEIGHT: f64 = 1.0 / 16.0;
-/// The number of tests after which the mean duration is used.
-const ENOUGH: u32 = 4;
+/// The number of tests that must finish before the mean duration is used.
+const MIN_SAMPLES: u32 = 4;
 
-/// A session's measurements of its tests and its client.
+/// Estimates a session's credit from its test durations and from how many times its queue ran
+/// empty.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct CreditEstimator {
     /// Mean duration of a test in seconds.
     length: f64,
     samples: u32,
-    /// How often the queue has run empty.
+    /// How many times the queue has run empty.
     starved: u32,
 }
 
-impl Pace {
+impl CreditEstimator {
     /// Adds the duration of a test.
     pub(super) fn took(&mut self, duration: Duration) {
         self.samples = self.samples.saturating_add(1);
@@ -38,31 +44,32 @@ impl Pace {
         self.length += (duration.as_secs_f64() - self.length) * weight;
     }
 
-    /// Leases have arrived after slots were idle for lack of them.
+    /// Records that leases arrived only after slots had gone idle.
     pub(super) fn starved(&mut self) {
-        // Limits the shift in `credit`, which reaches `MAX_AHEAD` at five.
+        // Cap the count so that the shift in `credit` cannot overflow. Five doublings already reach
+        // `MAX_QUEUE_SECONDS`.
         self.starved = (self.starved + 1).min(10);
     }
 
-    /// Returns how many leases the client may have with this many slots. `before` is the credit that the client
-    /// knows; it is kept if the change is too small to be worth a message.
+    /// Returns the credit for this many slots. `before` is the credit last sent to the client, and
+    /// is kept if the change is too small to justify a message.
     pub(super) fn credit(&self, slots: u16, before: u32) -> u32 {
-        let least = least(slots);
-        if self.samples < ENOUGH {
-            return least;
+        let min_credit = min_credit(slots);
+        if self.samples < MIN_SAMPLES {
+            return min_credit;
         }
         let rate = f64::from(slots) / self.length.max(1e-4);
-        let ahead = (MIN_QUEUE_SECONDS * f64::from(1 << self.starved)).min(MAX_AHEAD);
+        let ahead = (MIN_QUEUE_SECONDS * f64::from(1 << self.starved)).min(MAX_QUEUE_SECONDS);
         let wanted = f64::from(slots) + rate * ahead;
         // At most `MAX_CREDIT`, so the cast does not saturate.
-        let wanted = (wanted.min(MAX_CREDIT as f64) as u32).max(least);
-        let near = before >= least && wanted <= before + before / 2 && wanted >= before / 4;
+        let wanted = (wanted.min(MAX_CREDIT as f64) as u32).max(min_credit);
+        let near = before >= min_credit && wanted <= before + before / 2 && wanted >= before / 4;
         if near { before } else { wanted }
     }
 }
 
-/// Returns how many leases a client may have with this many slots before anything is known of its tests.
-pub(super) fn least(slots: u16) -> u32 {
+/// Returns the initial (and minimum) credit for this many slots.
+pub(super) fn min_credit(slots: u16) -> u32 {
     let slots = NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN);
     // There are at most 65,535 slots, so the result fits.
     LocalPool::credit(slots) as u32
@@ -76,7 +83,7 @@ mod tests {
 
     use flotilla_execution::executor::{Judged, LeaseResult};
     use flotilla_messages::port::work::{
-        MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+        LeaseUpdate, MAX_LEASES, RemoteEnding, RemoteLease, WorkMessage,
     };
     use flotilla_messages::{Judgement, Outcome, Output};
 
@@ -84,7 +91,7 @@ mod tests {
     use crate::work::admission::tests::{case, key, packet, policy};
     use crate::work::session::tests::handle;
     use crate::work::session::{Effect, Input, Session};
-    use crate::work::settings::Patience;
+    use crate::work::settings::ClientTimeouts;
     use crate::work::sharing::Sharing;
 
     /// A session with a simulated pool, and with a client that assigns as many leases as it may.
@@ -113,7 +120,7 @@ mod tests {
     }
 
     enum Event {
-        Said(WorkMessage),
+        ClientMessage(WorkMessage),
         Heard(WorkMessage),
         Ended(Box<RemoteLease>),
         Time,
@@ -123,7 +130,7 @@ mod tests {
         fn new(slots: u16, length: Duration, latency: Duration) -> Self {
             let begun = Instant::now();
             Self {
-                session: Session::new(begun, policy(), Patience::default(), slots),
+                session: Session::new(begun, policy(), ClientTimeouts::default(), slots),
                 sharing: Sharing::new(slots, true),
                 now: Duration::ZERO,
                 begun,
@@ -160,7 +167,7 @@ mod tests {
                 match effect {
                     Effect::Send(message) => self.at(self.latency, Event::Heard(message)),
                     Effect::Run(lease) => self.pool.push_back(*lease),
-                    Effect::Survey => self.input(Input::Surveyed(Vec::new())),
+                    Effect::Scan => self.input(Input::Scanned(Vec::new())),
                     Effect::Prepare => self.input(Input::Prepared),
                     Effect::Admitted(_) => {}
                     other => panic!("{other:?}"),
@@ -210,10 +217,10 @@ mod tests {
                 WorkMessage::Ready { credit } => self.credit = credit.into(),
                 WorkMessage::News(news) => {
                     self.messages += 1;
-                    let judged = |news: &RemoteNews| {
+                    let judged = |news: &LeaseUpdate| {
                         matches!(
                             news,
-                            RemoteNews::Finished {
+                            LeaseUpdate::Finished {
                                 ending: RemoteEnding::Judged(_),
                                 ..
                             }
@@ -239,16 +246,17 @@ mod tests {
                 for leases in leases.chunks(MAX_LEASES) {
                     self.at(
                         self.latency,
-                        Event::Said(WorkMessage::Assign(leases.to_vec())),
+                        Event::ClientMessage(WorkMessage::Assign(leases.to_vec())),
                     );
                 }
             }
         }
 
-        /// Runs this many tests. Returns the seconds until the client knows the result of the last one.
+        /// Runs this many tests. Returns the seconds until the client knows the result of the last
+        /// one.
         fn run(&mut self, tests: u64) -> f64 {
             self.left = tests;
-            self.input(Input::Said(WorkMessage::Packet(
+            self.input(Input::ClientMessage(WorkMessage::Packet(
                 packet().sign(&key(1)).unwrap().into(),
             )));
             while self.left > 0 || self.out > 0 || self.next == 0 {
@@ -257,7 +265,9 @@ mod tests {
                 };
                 self.now = now;
                 match self.what.remove(&order) {
-                    Some(Event::Said(message)) => self.input(Input::Said(message)),
+                    Some(Event::ClientMessage(message)) => {
+                        self.input(Input::ClientMessage(message))
+                    }
                     Some(Event::Heard(message)) => self.heard(message),
                     Some(Event::Ended(lease)) => self.ended(*lease),
                     Some(Event::Time) | None => self.input(Input::Time),
@@ -267,7 +277,8 @@ mod tests {
         }
     }
 
-    /// Regression: news waited for 50 ms while only ten leases were out, so that 2000 such tests took 8.7 s.
+    /// Regression: news waited for 50 ms while only ten leases were out, so that 2000 such tests
+    /// took 8.7 s.
     #[test]
     fn short_tests_do_not_wait_for_their_client() {
         for (latency, limit) in [(0.1, 1.05), (1.0, 1.1), (10.0, 1.3), (50.0, 2.0)] {
@@ -304,23 +315,23 @@ mod tests {
 
     #[test]
     fn small_changes_of_credit_are_not_sent() {
-        let mut pace = Pace::default();
-        assert_eq!(pace.credit(2, 0), 10);
-        for _ in 0..ENOUGH {
-            pace.took(Duration::from_millis(1));
+        let mut estimator = CreditEstimator::default();
+        assert_eq!(estimator.credit(2, 0), 10);
+        for _ in 0..MIN_SAMPLES {
+            estimator.took(Duration::from_millis(1));
         }
-        let credit = pace.credit(2, 10);
+        let credit = estimator.credit(2, 10);
         assert_eq!(credit, 102);
-        pace.took(Duration::from_micros(900));
-        assert_eq!(pace.credit(2, credit), credit);
+        estimator.took(Duration::from_micros(900));
+        assert_eq!(estimator.credit(2, credit), credit);
         for _ in 0..1000 {
-            pace.took(Duration::from_secs(1));
+            estimator.took(Duration::from_secs(1));
         }
-        assert_eq!(pace.credit(2, credit), 10);
+        assert_eq!(estimator.credit(2, credit), 10);
         assert_eq!(
-            Pace {
+            CreditEstimator {
                 length: 0.0,
-                samples: ENOUGH,
+                samples: MIN_SAMPLES,
                 starved: 10
             }
             .credit(1000, 10),

@@ -1,45 +1,47 @@
-//! Why one end closes a link, or refuses to work.
+//! The reasons for closing a link or rejecting work.
 
 use serde::{Deserialize, Serialize};
 
 use crate::untrusted::untrusted_text;
 
-/// The reason in [`Bye`](super::Packet::Bye) and in [`Refused`](crate::port::work::WorkMessage::Refused). Programs decide by
-/// the variant; the texts are only for display, and may change between versions.
+/// The reason in [`Bye`](super::Packet::Bye) and
+/// [`Refused`](crate::port::work::WorkMessage::Refused). Code must only depend on the variant. The
+/// strings are for display, and may change between versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(from = "WireForm", into = "WireForm")]
-pub enum Farewell {
-    /// The client has no more use for the peer.
+pub enum CloseReason {
+    /// The client no longer needs the peer.
     #[error("the run is over")]
     RunOver,
-    /// A peer that drains has sent its last result.
+    /// A draining peer has sent its last result.
     #[error("it has drained")]
     Drained,
-    /// The daemon ends.
+    /// The daemon is shutting down.
     #[error("peerd is shutting down")]
     ShuttingDown,
-    /// The link gives way to another one, because the number of links is limited.
+    /// The link was evicted for another one, because the number of links is limited.
     #[error("making room for another neighbour")]
     NoRoom,
-    /// The machine is busy with another attempt at pairing.
+    /// The machine is busy with another pairing attempt.
     #[error("another machine is being paired there")]
     BusyPairing,
-    /// The key of the other end has lost its trust. The text says why, or is empty.
+    /// The other end's key is no longer trusted. The string gives the reason, and may be empty.
     #[error("key no longer trusted{}", after_colon(.0))]
     Distrusted(String),
-    /// The peer cannot keep the inputs, for example because its disk is full.
+    /// The peer cannot store the inputs, for example because its disk is full.
     #[error("cannot run your tests: {0}")]
     StoreUnusable(String),
     /// The peer cannot run these tests, for example because the engine does not start there.
     #[error("{0}")]
     Unfit(String),
-    /// Any reason that makes no difference to programs.
+    /// Any reason that needs no special handling.
     #[error("{0}")]
     Other(String),
 }
 
-impl Farewell {
-    /// Makes the text safe to show, and cuts it to `limit` bytes. Call it on what another machine has sent.
+impl CloseReason {
+    /// Sanitises the string and truncates it to `limit` characters. Call this on values received
+    /// from another machine.
     #[must_use]
     pub fn sanitized(mut self, limit: usize) -> Self {
         if let Self::Distrusted(text)
@@ -52,8 +54,8 @@ impl Farewell {
         self
     }
 
-    /// Describes the reason to a user at the other end, who knows the sender as "it". `preface` comes before a text of the
-    /// sender's own.
+    /// Describes the reason for a user on the receiving end, referring to the sender as "it".
+    /// `preface` is prepended to messages that are not reworded.
     pub fn about_sender(&self, preface: &str) -> String {
         match self {
             Self::Distrusted(why) => {
@@ -74,44 +76,44 @@ fn after_colon(text: &str) -> String {
     }
 }
 
-impl From<String> for Farewell {
+impl From<String> for CloseReason {
     fn from(text: String) -> Self {
         Self::Other(text)
     }
 }
 
-impl From<&str> for Farewell {
+impl From<&str> for CloseReason {
     fn from(text: &str) -> Self {
         Self::Other(text.to_owned())
     }
 }
 
-/// A code, with a text that a receiver can show if it does not know the code.
+/// A numeric code, with a message that a receiver can show if it does not recognise the code.
 #[derive(Serialize, Deserialize)]
 struct WireForm {
     code: u16,
     text: String,
 }
 
-impl From<Farewell> for WireForm {
-    fn from(farewell: Farewell) -> Self {
-        let sentence = farewell.to_string();
-        let (code, text) = match farewell {
-            Farewell::Other(text) => (0, text),
-            Farewell::RunOver => (1, sentence),
-            Farewell::Drained => (2, sentence),
-            Farewell::ShuttingDown => (3, sentence),
-            Farewell::NoRoom => (4, sentence),
-            Farewell::BusyPairing => (5, sentence),
-            Farewell::Distrusted(text) => (6, text),
-            Farewell::StoreUnusable(text) => (7, text),
-            Farewell::Unfit(text) => (8, text),
+impl From<CloseReason> for WireForm {
+    fn from(close_reason: CloseReason) -> Self {
+        let sentence = close_reason.to_string();
+        let (code, text) = match close_reason {
+            CloseReason::Other(text) => (0, text),
+            CloseReason::RunOver => (1, sentence),
+            CloseReason::Drained => (2, sentence),
+            CloseReason::ShuttingDown => (3, sentence),
+            CloseReason::NoRoom => (4, sentence),
+            CloseReason::BusyPairing => (5, sentence),
+            CloseReason::Distrusted(text) => (6, text),
+            CloseReason::StoreUnusable(text) => (7, text),
+            CloseReason::Unfit(text) => (8, text),
         };
         Self { code, text }
     }
 }
 
-impl From<WireForm> for Farewell {
+impl From<WireForm> for CloseReason {
     fn from(WireForm { code, text }: WireForm) -> Self {
         match code {
             0 => Self::Other(text),
@@ -133,7 +135,7 @@ mod tests {
     use super::super::{from_cbor, to_cbor};
     use super::*;
 
-    fn received(code: u16, text: &str) -> Farewell {
+    fn received(code: u16, text: &str) -> CloseReason {
         let text = text.to_owned();
         from_cbor(&to_cbor(&WireForm { code, text }).unwrap()).unwrap()
     }
@@ -147,8 +149,8 @@ mod tests {
 
     #[test]
     fn the_wording_decides_nothing() {
-        assert_eq!(received(1, "we are done"), Farewell::RunOver);
-        assert_ne!(received(0, "the run is over"), Farewell::RunOver);
+        assert_eq!(received(1, "we are done"), CloseReason::RunOver);
+        assert_ne!(received(0, "the run is over"), CloseReason::RunOver);
     }
 
     #[test]

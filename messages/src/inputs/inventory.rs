@@ -1,4 +1,5 @@
-//! What a tree contains, as far as its directories are present, and the limits on what it may contain.
+//! Lists the contents of a tree, as far as its directories are available, and enforces limits on
+//! its size.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,7 +8,8 @@ use std::sync::Arc;
 use super::Digest;
 use super::directory::{Directory, DirectoryError, EntryKind};
 
-/// Limits on the unfolded tree: every occurrence of a directory or file counts, even if one blob represents them all.
+/// Limits on the expanded tree. Every occurrence of a directory or file is counted, even if they
+/// share a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TreeLimits {
     /// Number of files, directories and links.
@@ -18,13 +20,13 @@ pub struct TreeLimits {
     pub bytes: u64,
     /// Length in bytes of one path from the root.
     pub path: usize,
-    /// Total length in bytes of the paths of all directories, which a survey holds in memory.
+    /// Total length in bytes of all directory paths, which an inventory holds in memory.
     pub paths: usize,
 }
 
 impl Default for TreeLimits {
-    /// A million entries (all of V8's tests with test262 are about 80,000), depth 64, 64 GiB, paths of 3 KiB and 64
-    /// MiB of them.
+    /// A million entries (all of V8's tests with test262 are about 80,000), a depth of 64, 64 GiB
+    /// of files, 3 KiB per path and 64 MiB for all paths.
     fn default() -> Self {
         Self {
             entries: 1_000_000,
@@ -38,9 +40,9 @@ impl Default for TreeLimits {
 
 /// The contents of a tree.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survey {
+pub struct Inventory {
     /// Each occurrence of each directory that is present, parents before children; the root first.
-    pub directories: Vec<SurveyedDirectory>,
+    pub directories: Vec<InventoryDirectory>,
     /// The digests of missing directories, sorted. More may be missing below them.
     pub missing: Vec<Digest>,
     /// The files of all directories that are present, with their sizes in bytes.
@@ -53,10 +55,10 @@ pub struct Survey {
 
 /// One occurrence of a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SurveyedDirectory {
+pub struct InventoryDirectory {
     /// The path from the root, with `/` between names; empty for the root.
     pub path: Vec<u8>,
-    /// The number of directories that contain it.
+    /// The directory's depth in the tree; 0 for the root.
     pub depth: usize,
     /// The digest of its blob.
     pub digest: Digest,
@@ -64,10 +66,10 @@ pub struct SurveyedDirectory {
     pub directory: Arc<Directory>,
 }
 
-/// Why a tree is rejected: its sender is faulty or hostile.
+/// Why a tree is rejected. Its sender is either buggy or hostile.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SurveyError {
-    /// A blob named as a directory is not one.
+pub enum InventoryError {
+    /// A blob referenced as a directory is not one.
     #[error("blob {digest} is not a directory: {source}")]
     Directory {
         /// The digest of the blob.
@@ -94,26 +96,27 @@ pub enum SurveyError {
     TwoSizes(Digest),
 }
 
-/// Surveys the tree below `root`, as far as `load` has its directories. Each directory is loaded once, however often
-/// it occurs.
+/// Walks the tree under `root`, as far as `load` can supply its directories. Each directory is
+/// loaded once, no matter how many times it occurs.
 ///
-/// The caller fetches what is [missing](Survey::missing) and surveys again. This takes one round trip per unknown
-/// level of the tree, and none if all of it is present.
+/// The caller fetches what is [missing](Inventory::missing) and tries again. This takes one round
+/// trip per unknown level of the tree, and none if it is all present.
 ///
 /// # Errors
-/// A [`SurveyError`] when the tree breaks a limit or a rule, and any error of `load`.
-pub fn survey<E: From<SurveyError>>(
+/// An [`InventoryError`] if the tree exceeds a limit or is invalid, or any error from `load`.
+pub fn take_inventory<E: From<InventoryError>>(
     root: Digest,
     limits: &TreeLimits,
     mut load: impl FnMut(&Digest) -> Result<Option<Vec<u8>>, E>,
-) -> Result<Survey, E> {
+) -> Result<Inventory, E> {
     let mut known: BTreeMap<Digest, Option<Arc<Directory>>> = BTreeMap::new();
     let mut missing = BTreeSet::new();
-    let mut found = Survey::default();
+    let mut found = Inventory::default();
     let mut paths = 0;
     let mut files = Vec::new();
-    // The walk visits every occurrence of a directory, since that is what a peer would have to create. A few blobs that
-    // name each other can unfold to billions of entries, so each limit is checked as soon as its count grows.
+    // Visit every occurrence of a directory, since that is what a peer would have to create. A few
+    // blobs that reference each other can expand to billions of entries, so check each limit as
+    // soon as its count grows.
     let mut ahead = vec![(Vec::new(), 0, root)];
     while let Some((path, depth, digest)) = ahead.pop() {
         let directory = match known.entry(digest) {
@@ -122,7 +125,7 @@ pub fn survey<E: From<SurveyError>>(
                 let decoded = load(&digest)?
                     .map(|bytes| Directory::decode(&bytes))
                     .transpose()
-                    .map_err(|source| SurveyError::Directory { digest, source })?;
+                    .map_err(|source| InventoryError::Directory { digest, source })?;
                 entry.insert(decoded.map(Arc::new)).clone()
             }
         };
@@ -134,7 +137,7 @@ pub fn survey<E: From<SurveyError>>(
         within("files and directories", found.entries, limits.entries)?;
         paths += path.len();
         within("bytes of paths", paths as u64, limits.paths as u64)?;
-        // The entries go on the stack in reverse, so that they come off it in the order of their names.
+        // Push the entries in reverse, so that they are popped in name order.
         for entry in directory.entries().iter().rev() {
             let name = entry.name.as_bytes();
             within(
@@ -157,36 +160,37 @@ pub fn survey<E: From<SurveyError>>(
                     ahead.push((join(&path, name), depth + 1, *digest));
                 }
                 EntryKind::Symlink { target } => {
-                    // The same directory may occur at several depths, so a link is checked at each of them.
-                    if target.climbs() > depth {
+                    // The same directory may occur at several depths, so a link is checked at each
+                    // of them.
+                    if target.levels_up() > depth {
                         let path = String::from_utf8_lossy(&join(&path, name)).into_owned();
-                        return Err(SurveyError::Escape { path }.into());
+                        return Err(InventoryError::Escape { path }.into());
                     }
                 }
             }
         }
-        found.directories.push(SurveyedDirectory {
+        found.directories.push(InventoryDirectory {
             path,
             depth,
             digest,
             directory,
         });
     }
-    // Sorting is far quicker than inserting the files into the map one by one. It also brings two different sizes for one
-    // digest next to each other.
+    // Sorting is far quicker than inserting the files into the map one by one. It also brings two
+    // different sizes for one digest next to each other.
     files.sort_unstable();
     files.dedup();
     if let Some([(digest, _), _]) = files.windows(2).find(|two| two[0].0 == two[1].0) {
-        return Err(SurveyError::TwoSizes(*digest).into());
+        return Err(InventoryError::TwoSizes(*digest).into());
     }
     found.files = files.into_iter().collect();
     found.missing = missing.into_iter().collect();
     Ok(found)
 }
 
-fn within(what: &'static str, size: u64, limit: u64) -> Result<(), SurveyError> {
+fn within(what: &'static str, size: u64, limit: u64) -> Result<(), InventoryError> {
     if size > limit {
-        Err(SurveyError::TooMuch { what, limit })
+        Err(InventoryError::TooMuch { what, limit })
     } else {
         Ok(())
     }
@@ -223,11 +227,15 @@ mod tests {
             EntryKind::Directory { digest }
         }
 
-        fn survey(&self, root: &EntryKind, limits: &TreeLimits) -> Result<Survey, SurveyError> {
+        fn take_inventory(
+            &self,
+            root: &EntryKind,
+            limits: &TreeLimits,
+        ) -> Result<Inventory, InventoryError> {
             let EntryKind::Directory { digest } = root else {
                 panic!("a directory")
             };
-            survey(*digest, limits, |digest| Ok(self.0.get(digest).cloned()))
+            take_inventory(*digest, limits, |digest| Ok(self.0.get(digest).cloned()))
         }
     }
 
@@ -245,9 +253,9 @@ mod tests {
         }
     }
 
-    fn too_much(survey: Result<Survey, SurveyError>) -> &'static str {
-        match survey {
-            Err(SurveyError::TooMuch { what, .. }) => what,
+    fn too_much(inventory: Result<Inventory, InventoryError>) -> &'static str {
+        match inventory {
+            Err(InventoryError::TooMuch { what, .. }) => what,
             other => panic!("{other:?}"),
         }
     }
@@ -261,9 +269,9 @@ mod tests {
             unreachable!()
         };
         let mut loads = 0;
-        let found = survey(digest, &TreeLimits::default(), |digest| {
+        let found = take_inventory(digest, &TreeLimits::default(), |digest| {
             loads += 1;
-            Ok::<_, SurveyError>(blobs.0.get(digest).cloned())
+            Ok::<_, InventoryError>(blobs.0.get(digest).cloned())
         })
         .unwrap();
         assert_eq!(loads, 2);
@@ -284,7 +292,7 @@ mod tests {
             digest: Digest([1; 32]),
         };
         let root = blobs.directory(&[("a", gone.clone()), ("b", gone)]);
-        let found = blobs.survey(&root, &TreeLimits::default()).unwrap();
+        let found = blobs.take_inventory(&root, &TreeLimits::default()).unwrap();
         assert_eq!(found.missing, [Digest([1; 32])]);
         assert_eq!(found.directories.len(), 1);
     }
@@ -297,7 +305,7 @@ mod tests {
             node = blobs.directory(&[("a", node.clone()), ("b", node)]);
         }
         assert_eq!(
-            too_much(blobs.survey(&node, &TreeLimits::default())),
+            too_much(blobs.take_inventory(&node, &TreeLimits::default())),
             "files and directories"
         );
     }
@@ -314,8 +322,8 @@ mod tests {
             path: 10,
             paths: 5,
         };
-        assert!(blobs.survey(&root, &exact).is_ok());
-        let what = |limits| too_much(blobs.survey(&root, &limits));
+        assert!(blobs.take_inventory(&root, &exact).is_ok());
+        let what = |limits| too_much(blobs.take_inventory(&root, &limits));
         assert_eq!(
             what(TreeLimits {
                 entries: 1,
@@ -342,7 +350,7 @@ mod tests {
         };
         let root = blobs.directory(&[("a", vast(1)), ("b", vast(2))]);
         assert_eq!(
-            too_much(blobs.survey(&root, &TreeLimits::default())),
+            too_much(blobs.take_inventory(&root, &TreeLimits::default())),
             "bytes"
         );
     }
@@ -353,16 +361,16 @@ mod tests {
         let limits = TreeLimits::default();
         let good = blobs.directory(&[("up", link("../x"))]);
         let root = blobs.directory(&[("d", good.clone())]);
-        assert!(blobs.survey(&root, &limits).is_ok());
+        assert!(blobs.take_inventory(&root, &limits).is_ok());
         assert_eq!(
-            blobs.survey(&good, &limits),
-            Err(SurveyError::Escape { path: "up".into() })
+            blobs.take_inventory(&good, &limits),
+            Err(InventoryError::Escape { path: "up".into() })
         );
         let bad = blobs.directory(&[("up", link("../.."))]);
         let root = blobs.directory(&[("d", bad)]);
         assert_eq!(
-            blobs.survey(&root, &limits),
-            Err(SurveyError::Escape {
+            blobs.take_inventory(&root, &limits),
+            Err(InventoryError::Escape {
                 path: "d/up".into()
             })
         );
@@ -379,12 +387,14 @@ mod tests {
         let root = blobs.directory(&[("a", sized(1)), ("b", sized(2))]);
         let limits = TreeLimits::default();
         assert_eq!(
-            blobs.survey(&root, &limits),
-            Err(SurveyError::TwoSizes(Digest([1; 32])))
+            blobs.take_inventory(&root, &limits),
+            Err(InventoryError::TwoSizes(Digest([1; 32])))
         );
         let text = Digest::from_content(b"text");
         blobs.0.insert(text, b"text".to_vec());
-        let survey = blobs.survey(&EntryKind::Directory { digest: text }, &limits);
-        assert!(matches!(survey, Err(SurveyError::Directory { digest, .. }) if digest == text));
+        let inventory = blobs.take_inventory(&EntryKind::Directory { digest: text }, &limits);
+        assert!(
+            matches!(inventory, Err(InventoryError::Directory { digest, .. }) if digest == text)
+        );
     }
 }

@@ -1,11 +1,14 @@
-//! Asks the history, git and a list of tests what a selection needs to know.
+//! Takes a snapshot of the external state that a selection depends on: the history, git and
+//! `--test-list`.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_messages::history_key;
 use flotilla_report::record::{RecordStore, RunRef};
-use flotilla_suites::{ChangedFiles, FilterFacts, Options, TestFilter, TestProperty, Wanted};
+use flotilla_suites::{
+    ChangedFiles, FilterFacts, NameSelection, Options, TestFilter, TestProperty,
+};
 
 use super::error::PlanError;
 use super::git::Git;
@@ -13,15 +16,16 @@ use super::rerun;
 use super::setup::{Intent, TreeSetup};
 use crate::history;
 use crate::request::{LastRun, Request, Selection, SelectionSnapshot, TestList};
-use crate::tree::left_out;
+use crate::tree::omitted;
 
-/// Returns what the history, git and the list of tests say now, unless the request has their answers already.
+/// Reads the history, git and `--test-list`, unless the request already contains a snapshot.
 ///
-/// A run changes these answers. So a caller that runs the same tests again puts them into [`Selection::snapshot`].
+/// Running tests changes this state, so a caller that repeats the same tests stores the result in
+/// [`Selection::snapshot`].
 ///
 /// # Errors
-/// One of them cannot be read, or does not know what it is asked.
-pub fn recall(request: &Request) -> Result<Arc<SelectionSnapshot>, PlanError> {
+/// Fails if one of the sources cannot be read or lacks the requested data.
+pub fn take_snapshot(request: &Request) -> Result<Arc<SelectionSnapshot>, PlanError> {
     take_snapshot_in(&TreeSetup::for_tests(request, Intent::List)?, request)
 }
 
@@ -42,8 +46,8 @@ pub(super) fn take_snapshot_in(
     }
     snapshot.facts = Arc::new(facts(&snapshot.filters, setup, request)?);
     if let Some(run) = &selection.rerun_failed {
-        // A misspelt suite has no failures, which must not pass for success.
-        Wanted::check_suites(&Options {
+        // A misspelt suite has no failures, which must not be mistaken for success.
+        NameSelection::check_suites(&Options {
             tests: selectors(selection, &snapshot),
             ..setup.options.clone()
         })?;
@@ -58,7 +62,7 @@ pub(super) fn take_snapshot_in(
     Ok(Arc::new(snapshot))
 }
 
-/// Returns TESTS and the tests of the list, as the tree is asked for them.
+/// Returns the selectors to pass to the tree: TESTS plus the entries of `--test-list`.
 pub(super) fn selectors(selection: &Selection, snapshot: &SelectionSnapshot) -> Vec<String> {
     let listed = snapshot.list.iter().flat_map(|list| &list.tests);
     let typed = selection
@@ -68,7 +72,7 @@ pub(super) fn selectors(selection: &Selection, snapshot: &SelectionSnapshot) -> 
     typed.map(|test| Selection::selector(test)).collect()
 }
 
-/// Finds out what the filters ask about tests that the tree does not know.
+/// Collects the facts that the filters need and the tree cannot provide.
 fn facts(
     filters: &[TestFilter],
     setup: &TreeSetup,
@@ -76,18 +80,18 @@ fn facts(
 ) -> Result<FilterFacts, PlanError> {
     let git = Git::new(&setup.root, request);
     let mut changed = HashMap::new();
-    let mut asks_history = false;
+    let mut needs_history = false;
     for filter in filters {
         for (predicate, _) in filter.expr.predicates() {
             match &predicate.property {
                 TestProperty::Changed(revision) if !changed.contains_key(revision) => {
-                    let files = git.changed_files(&left_out::test_root(&request.subject), revision);
+                    let files = git.changed_files(&omitted::test_root(&request.subject), revision);
                     let files = files.map_err(|error| {
                         filter.error(predicate.at, error.to_string(), Vec::new())
                     })?;
                     changed.insert(revision.clone(), ChangedFiles::new(files));
                 }
-                TestProperty::FailedLast => asks_history = true,
+                TestProperty::FailedLast => needs_history = true,
                 _ => {}
             }
         }
@@ -96,14 +100,15 @@ fn facts(
         changed,
         ..FilterFacts::default()
     };
-    if asks_history {
+    if needs_history {
         let last = last_run(setup, request)?;
         facts.failed = last.failed.iter().map(|id| history_key(id)).collect();
     }
     Ok(facts)
 }
 
-/// Returns the tests that failed, were flaky or did not run the last time in the configuration of the request.
+/// Returns the tests that failed, were flaky or did not run last time in the request's
+/// configuration.
 fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
     let descriptions = setup.describe()?;
     if request.policy.no_history {

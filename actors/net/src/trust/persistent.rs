@@ -8,9 +8,9 @@ use super::core::{Input, Policy, TrustCore};
 use super::effect::{Effect, TrustRecord};
 use crate::trust::identity::{Contents, Home, HomeError, Identity};
 
-/// A machine's trust, with every change written to disk. The holder must keep others from changing the directory in the
-/// meantime.
-pub struct Ledger {
+/// A [`TrustCore`] that writes every change to disk. The holder must keep other processes from
+/// modifying the directory meanwhile.
+pub struct PersistentTrust {
     home: Home,
     identity: Identity,
     core: TrustCore,
@@ -23,23 +23,26 @@ pub struct Ledger {
 /// The result of handling one input.
 #[derive(Debug, Default)]
 pub struct Handled {
-    /// This machine's new statement, if there is one and it is on disk: it must be sent to all peers.
+    /// This machine's new statement, if there is one and it is on disk: it must be sent to all
+    /// peers.
     pub published: Option<SignedStatement>,
     /// Whether the input required a change on disk other than a new statement of this machine.
     pub changed: bool,
     /// All effects except those that concern the disk.
     pub effects: Vec<Effect>,
-    /// The last error while signing or writing. Records that could not be written still take effect for as long as this
-    /// ledger lives, and [`Ledger::save`] retries them.
+    /// The last error while signing or writing. Records that could not be written still take effect
+    /// in memory, and [`PersistentTrust::save`] retries them.
     pub unsaved: Option<HomeError>,
 }
 
-impl Ledger {
-    /// Reads the state from disk. Nothing takes effect before the first [`Input::Tick`], and keys that were trusted
-    /// before are not reported as newly trusted. The second value lists the files that were skipped, with the reasons.
+impl PersistentTrust {
+    /// Reads the state from disk. Nothing takes effect before the first [`Input::Tick`], and keys
+    /// that were trusted before are not reported as newly trusted. The second value lists the files
+    /// that were skipped, with the reasons.
     ///
     /// # Errors
-    /// [`HomeError`] when there is no usable identity, or when an approval does not match its file name.
+    /// [`HomeError`] when there is no usable identity, or when an approval does not match its file
+    /// name.
     pub fn open(home: &Home, policy: Policy, now: u64) -> Result<(Self, Vec<String>), HomeError> {
         let identity = home.identity()?;
         let Contents { state, warnings } = home.contents(&identity)?;
@@ -51,17 +54,17 @@ impl Ledger {
             .cloned();
         let mut core = TrustCore::new(identity.public_key(), policy, state);
         core.compute_trusted(now);
-        let ledger = Self {
+        let trust = Self {
             home: home.clone(),
             identity,
             core,
             published,
             unsaved: Vec::new(),
         };
-        Ok((ledger, warnings))
+        Ok((trust, warnings))
     }
 
-    /// Returns the core, which knows which keys are trusted, and why others are not.
+    /// Returns the core, to query which keys are trusted and why others are not.
     pub fn core(&self) -> &TrustCore {
         &self.core
     }
@@ -71,7 +74,8 @@ impl Ledger {
         &self.identity
     }
 
-    /// Returns this machine's statement in the form that others may get: as it is on disk.
+    /// Returns this machine's statement as it is on disk, which is the only version that may be
+    /// sent to peers.
     pub fn published(&self) -> Option<&SignedStatement> {
         self.published.as_ref()
     }
@@ -126,7 +130,8 @@ impl Ledger {
         !self.unsaved.is_empty()
     }
 
-    /// Retries the records that could not be written. Returns this machine's statement if it reached the disk only now.
+    /// Retries the records that could not be written. Returns this machine's statement if it
+    /// reached the disk only now.
     ///
     /// # Errors
     /// The error of the first record that could not be written; the records before it are on disk.
@@ -151,7 +156,8 @@ impl Ledger {
         }
     }
 
-    /// Notes that a record is on disk. Returns its statement if that is this machine's own.
+    /// Called once a record is on disk. If it is this machine's statement, marks it as published
+    /// and returns it.
     fn stored(&mut self, record: &TrustRecord) -> Option<SignedStatement> {
         match record {
             TrustRecord::Statement(statement)
@@ -191,56 +197,55 @@ mod tests {
         SigningKey::from_bytes(&[n; 32]).verifying_key()
     }
 
-    fn new() -> (TempDir, Home, Ledger) {
+    fn new() -> (TempDir, Home, PersistentTrust) {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());
         home.setup().unwrap();
-        let ledger = open(&home);
-        (dir, home, ledger)
+        let trust = open(&home);
+        (dir, home, trust)
     }
 
-    fn open(home: &Home) -> Ledger {
-        Ledger::open(home, Policy::default(), NOW).unwrap().0
+    fn open(home: &Home) -> PersistentTrust {
+        PersistentTrust::open(home, Policy::default(), NOW)
+            .unwrap()
+            .0
     }
 
     #[test]
     fn a_statement_that_the_disk_does_not_take_is_not_published_before_it_does() {
-        let (_dir, home, mut ledger) = new();
-        let own = ledger.identity().fingerprint();
+        let (_dir, home, mut trust) = new();
+        let own = trust.identity().fingerprint();
         let file = home.path().join("trusted").join(format!("{own}.statement"));
         // A directory, because a file would be replaced.
         fs::create_dir(&file).unwrap();
-        let handled = ledger.handle(NOW, Input::Tick);
-        assert!(handled.published.is_none() && ledger.published().is_none());
-        assert!(
-            ledger.statement(&own).is_none(),
-            "nobody is given it either"
-        );
+        let handled = trust.handle(NOW, Input::Tick);
+        assert!(handled.published.is_none() && trust.published().is_none());
+        assert!(trust.statement(&own).is_none(), "nobody is given it either");
         let error = handled.unsaved.unwrap().to_string();
         assert!(error.contains(&own.to_string()), "{error}");
-        let handled = ledger.handle(NOW + 5, Input::Approve(key(1)));
+        let handled = trust.handle(NOW + 5, Input::Approve(key(1)));
         assert!(handled.changed && handled.published.is_none() && handled.unsaved.is_some());
         assert!(
             home.trusted_file(&Fingerprint::from_key(&key(1))).exists(),
             "the rest is written"
         );
         assert!(
-            ledger.core().trusts(&Fingerprint::from_key(&key(1))),
+            trust.core().trusts(&Fingerprint::from_key(&key(1))),
             "and holds"
         );
-        assert!(ledger.save().is_err() && ledger.has_unsaved());
+        assert!(trust.save().is_err() && trust.has_unsaved());
         assert!(open(&home).published().is_none());
         fs::remove_dir(&file).unwrap();
-        let saved = ledger.save().unwrap().unwrap();
+        let saved = trust.save().unwrap().unwrap();
         assert_eq!(
             saved.content().approvals,
             [Fingerprint::from_key(&key(1))],
             "the newest one alone"
         );
-        assert!(!ledger.has_unsaved() && ledger.save().unwrap().is_none());
-        for ledger in [&ledger, &open(&home)] {
+        assert!(!trust.has_unsaved() && trust.save().unwrap().is_none());
+        for trust in [&trust, &open(&home)] {
             assert_eq!(
-                ledger.published().map(SignedStatement::bytes),
+                trust.published().map(SignedStatement::bytes),
                 Some(saved.bytes())
             );
         }
@@ -249,21 +254,21 @@ mod tests {
 
     #[test]
     fn the_later_of_two_changes_of_one_file_is_tried_again() {
-        let (_dir, home, mut ledger) = new();
-        ledger.handle(NOW, Input::Tick);
+        let (_dir, home, mut trust) = new();
+        trust.handle(NOW, Input::Tick);
         let name = Fingerprint::from_key(&key(1));
         let file = home.trusted_file(&name);
         fs::create_dir(&file).unwrap();
-        let handled = ledger.handle(NOW, Input::Approve(key(1)));
+        let handled = trust.handle(NOW, Input::Approve(key(1)));
         assert!(handled.changed && handled.unsaved.is_some());
         assert!(
             handled.published.is_some(),
             "the statement has a file of its own"
         );
-        let handled = ledger.handle(NOW + 1, Input::Revoke(name));
-        assert!(handled.unsaved.is_some() && ledger.has_unsaved());
+        let handled = trust.handle(NOW + 1, Input::Revoke(name));
+        assert!(handled.unsaved.is_some() && trust.has_unsaved());
         fs::remove_dir(&file).unwrap();
-        ledger.save().unwrap();
+        trust.save().unwrap();
         assert!(
             !file.exists(),
             "an approval that was withdrawn is not written later"
@@ -275,15 +280,18 @@ mod tests {
 
     #[test]
     fn what_is_written_is_what_a_restart_reads() {
-        let (_dir, home, mut ledger) = new();
-        ledger.handle(NOW, Input::Tick);
+        let (_dir, home, mut trust) = new();
+        trust.handle(NOW, Input::Tick);
         for n in 1..4 {
-            ledger.handle(NOW, Input::Approve(key(n)));
+            trust.handle(NOW, Input::Approve(key(n)));
         }
         let revoked = Fingerprint::from_key(&key(2));
-        ledger.handle(NOW, Input::Revoke(revoked));
+        trust.handle(NOW, Input::Revoke(revoked));
         let mut again = open(&home);
-        assert_eq!(again.core().standings(NOW), ledger.core().standings(NOW));
+        assert_eq!(
+            again.core().trust_statuses(NOW),
+            trust.core().trust_statuses(NOW)
+        );
         assert_eq!(
             again.key(&revoked),
             Some(key(2)),

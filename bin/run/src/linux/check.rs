@@ -1,4 +1,4 @@
-//! Asks the machines of a request whether they can be used, for `runner peers`.
+//! Checks whether the machines in a request are usable, for `runner peers`.
 
 use std::fmt::Display;
 use std::rc::Rc;
@@ -7,22 +7,22 @@ use std::sync::Arc;
 use flotilla_cluster::launch::{Launchers, WorkerStart};
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{Reach, Target, check_port};
-use flotilla_messages::{PeerNews, PeerPart};
+use flotilla_messages::{PeerRole, PeerUpdate};
 use flotilla_report::format::counted;
 
 use super::executors::ExecutorsError;
 use super::network::{Network, NetworkNeeds};
 
-/// What the machines of a request have answered.
+/// The results of checking the machines in a request.
 #[derive(Debug)]
-pub struct MachineSurvey {
+pub struct MachineReport {
     /// One row for each executor, this machine first.
     pub rows: Vec<ExecutorRow>,
-    /// Whether a machine cannot be used that the run would ask.
-    pub is_lacking: bool,
+    /// Whether a machine that the run would try to use is unusable.
+    pub has_unusable: bool,
 }
 
-/// What is known of one executor.
+/// The status of one executor.
 #[derive(Debug)]
 pub struct ExecutorRow {
     /// The name of the executor in a run.
@@ -31,12 +31,13 @@ pub struct ExecutorRow {
     pub by: &'static str,
     /// Whether a run would use it.
     pub is_used: bool,
-    /// What it says of itself, or why it is not used.
+    /// The executor's description of itself, or the reason why it is not used.
     pub details: String,
 }
 
 impl ExecutorRow {
-    /// Creates the row of an executor from what it says of itself, or from the reason why it is not used.
+    /// Creates a row from the executor's description of itself, or from the reason why it is not
+    /// used.
     fn new(name: &str, by: &'static str, answer: Result<String, impl Display>) -> Self {
         Self {
             name: name.to_owned(),
@@ -47,32 +48,32 @@ impl ExecutorRow {
     }
 }
 
-/// Asks all executors at once. Sends no input, and runs no test.
+/// Checks all executors concurrently, without sending inputs or running tests.
 ///
 /// # Errors
-/// The settings cannot be followed.
-pub fn survey(needs: &NetworkNeeds<'_>) -> Result<MachineSurvey, ExecutorsError> {
+/// Fails if the settings are invalid.
+pub fn check_machines(needs: &NetworkNeeds<'_>) -> Result<MachineReport, ExecutorsError> {
     let network = Network::new(needs)?;
-    Ok(actix_rt::System::new().block_on(ask_network(network, needs)))
+    Ok(actix_rt::System::new().block_on(check_network(network, needs)))
 }
 
-async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineSurvey {
+async fn check_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineReport {
     let jobs = counted(needs.slots, "job");
     let jobs = match network.foreign.as_slice() {
         _ if needs.slots == 0 => Err("--local-jobs=0".to_owned()),
         [] => Ok(jobs),
-        [first, ..] if network.lacks_all(needs) => Err(first.to_string()),
+        [first, ..] if network.can_run_no_build(needs) => Err(first.to_string()),
         [first, ..] => Ok(format!("{jobs}, but not for all builds: {first}")),
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
     network.find(needs).await;
-    let asked = match network.peers.take() {
-        Some(peers) => ask_all(peers).await,
+    let checks = match network.peers.take() {
+        Some(peers) => check_all(peers).await,
         None => Vec::new(),
     };
-    let is_lacking = asked.iter().any(|row| !row.is_used)
+    let has_unusable = checks.iter().any(|row| !row.is_used)
         || network.why_not.as_ref().is_some_and(|why| !why.is_expected);
-    rows.extend(asked);
+    rows.extend(checks);
     if let Some(address) = &needs.request.machines.launch.join.listen {
         let details = format!("those that join at {} during a run", address.text);
         rows.push(ExecutorRow::new(
@@ -81,8 +82,8 @@ async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineS
             Ok::<_, String>(details),
         ));
     }
-    for PeerNews { peer, part } in std::mem::take(&mut network.unusable) {
-        if let PeerPart::Idle { reason } | PeerPart::Out { reason } = part {
+    for PeerUpdate { peer, part } in std::mem::take(&mut network.unusable) {
+        if let PeerRole::Idle { reason } | PeerRole::Out { reason } = part {
             rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
         }
     }
@@ -94,35 +95,39 @@ async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineS
         rows.push(ExecutorRow::new("paired machines", "peerd", Err(why)));
     }
     network.close().await;
-    MachineSurvey { rows, is_lacking }
+    MachineReport { rows, has_unusable }
 }
 
-async fn ask_all(peers: PeersOptions) -> Vec<ExecutorRow> {
+async fn check_all(peers: PeersOptions) -> Vec<ExecutorRow> {
     let launchers = Rc::new(Launchers::new(peers.launch.clone(), peers.timeout));
     let peers = Rc::new(peers);
-    let is_further_pilot =
+    let is_additional_pilot =
         |target: &&Target| matches!(target.reach, Reach::Worker(WorkerStart::Pilot(2..)));
-    let ask = |target: &Target| {
-        actix_rt::spawn(ask(
+    let check_target = |target: &Target| {
+        actix_rt::spawn(check_target(
             target.clone(),
             Rc::clone(&peers),
             Rc::clone(&launchers),
         ))
     };
-    let asked: Vec<_> = peers
+    let checks: Vec<_> = peers
         .peers
         .iter()
-        .filter(|target| !is_further_pilot(target))
-        .map(ask)
+        .filter(|target| !is_additional_pilot(target))
+        .map(check_target)
         .collect();
     let mut rows = Vec::new();
-    for row in asked {
+    for row in checks {
         rows.extend(row.await);
     }
     rows
 }
 
-async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) -> ExecutorRow {
+async fn check_target(
+    target: Target,
+    peers: Rc<PeersOptions>,
+    launchers: Rc<Launchers>,
+) -> ExecutorRow {
     let Target {
         mut name,
         reach,

@@ -1,5 +1,5 @@
-//! The state of trust that is shown for each peer: whether and through which keys it is trusted, whether it trusts this
-//! machine, and why it is not trusted.
+//! The user-facing trust status of each peer: whether and through which keys it is trusted, whether
+//! it trusts this machine, and why it is not trusted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,25 +8,25 @@ use flotilla_messages::Fingerprint;
 use super::closure::Closure;
 use super::core::{MAX_TRUSTED, TrustCore};
 
-/// The state of trust between this machine and one peer, as far as statements show it.
+/// The trust status between this machine and one peer, according to the known statements.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct TrustStatus {
     /// The key of the peer.
     pub key: Fingerprint,
-    /// The chain through which the peer is trusted, a key approved here first and the peer last; or why it is not
-    /// trusted.
+    /// The chain through which the peer is trusted, a key approved here first and the peer last; or
+    /// why it is not trusted.
     pub trust: Result<Vec<Fingerprint>, DistrustReason>,
-    /// The chain through which the peer trusts this machine: a key approved by the peer first, this machine last.
-    /// `None` if no known statement says so. The peer may still bar this machine or limit the depth, which is not known
-    /// here.
+    /// The chain through which the peer trusts this machine: a key approved by the peer first, this
+    /// machine last. `None` if the known statements contain no such chain. The peer may still bar
+    /// this machine or limit the depth, which is not visible here.
     pub trusts_me: Option<Vec<Fingerprint>>,
     /// Whether the peer was revoked here.
     pub barred: bool,
-    /// Who has revoked the peer, if that is known. It may be trusted all the same, unless it is barred.
+    /// Who revoked the peer, if known. The peer may still be trusted, unless it is barred.
     pub revoked: Option<Revoked>,
 }
 
-/// What explains why keys are not trusted; computed once for all of them.
+/// The data needed to explain why keys are not trusted, computed once for all of them.
 #[derive(Default)]
 pub(super) struct WholeGraph {
     /// The keys that would be trusted if chains could have any length.
@@ -36,8 +36,8 @@ pub(super) struct WholeGraph {
 }
 
 impl TrustCore {
-    /// Returns the standing of every known key except this machine's own, in order of fingerprint.
-    pub fn standings(&self, now: u64) -> Vec<Standing> {
+    /// Returns the trust status of every known key except this machine's, in order of fingerprint.
+    pub fn trust_statuses(&self, now: u64) -> Vec<TrustStatus> {
         let mut keys: BTreeSet<Fingerprint> = self.approvals.keys().copied().collect();
         keys.extend(
             self.barred
@@ -51,7 +51,7 @@ impl TrustCore {
         keys.remove(&self.own_fingerprint);
         let backwards = self.trusting_keys(now);
         keys.into_iter()
-            .map(|key| Standing {
+            .map(|key| TrustStatus {
                 key,
                 trust: self
                     .trusted
@@ -64,7 +64,7 @@ impl TrustCore {
             .collect()
     }
 
-    /// Computes which keys only the policy or the time excludes.
+    /// Finds the keys that are excluded only by the policy or by a statement's validity period.
     pub(super) fn whole_graph(&self, now: u64) -> WholeGraph {
         let is_stale = |key: &Fingerprint| {
             self.held(key)
@@ -90,7 +90,7 @@ impl TrustCore {
             return if self.policy.transitive {
                 DistrustReason::TooDeep { keys, limit }
             } else {
-                DistrustReason::ChainsOff
+                DistrustReason::TransitiveOff
             };
         }
         let stale = whole
@@ -102,7 +102,8 @@ impl TrustCore {
         })
     }
 
-    /// Computes which keys trust this machine: the same search, from this machine's key and along approvals in reverse.
+    /// Computes which keys trust this machine: the same search, from this machine's key and along
+    /// approvals in reverse.
     pub(super) fn trusting_keys(&self, now: u64) -> Closure {
         let mut approvers: BTreeMap<Fingerprint, Vec<Fingerprint>> = BTreeMap::new();
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
@@ -140,7 +141,7 @@ pub struct Revoked {
     pub time: u64,
 }
 
-/// Why a key is not trusted. The text is shown to users.
+/// Why a key is not trusted. The message is shown to users.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DistrustReason {
     /// The key was revoked here.
@@ -149,9 +150,9 @@ pub enum DistrustReason {
     /// The key was revoked by this trusted key.
     #[error("revoked by {}", .0.short())]
     RevokedBy(Fingerprint),
-    /// The key is reached only by a chain, and chains are off.
+    /// The key is reachable only through a chain, and transitive trust is off.
     #[error("approved only by a trusted key, and trust.transitive is off")]
-    ChainsOff,
+    TransitiveOff,
     /// The key is reached only by a chain that is too long.
     #[error("its chain of approvals has {keys} keys, and the limit is {limit}")]
     TooDeep {
@@ -161,7 +162,7 @@ pub enum DistrustReason {
         limit: u32,
     },
     /// The key is approved by this trusted key, whose statement is not valid now.
-    #[error("approved by {0}, whose statement is not valid now")]
+    #[error("approved by {0}, whose statement is not currently valid")]
     Stale(Fingerprint),
     /// No trusted key approves the key.
     #[error("not approved by any trusted key")]

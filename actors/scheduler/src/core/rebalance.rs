@@ -1,8 +1,9 @@
-//! Work for idle executors near the end, when no test waits for them. They take over tests that others have not
-//! started, and run a second copy of tests that are late elsewhere. The first result counts.
+//! Keeps idle executors busy near the end of a run, when the queue has nothing for them. They steal
+//! tests that other executors have not started, and run speculative copies of tests that are late
+//! elsewhere. The first result wins.
 //!
-//! A test of a group gets no copy, since only one test of the group may run at a time. It has to wait until the executor
-//! that has it has handed it back.
+//! A test in a group is never copied, since only one test of the group may run at a time. It can
+//! only move once its current executor has handed it back.
 
 use std::collections::{BTreeMap, BinaryHeap};
 use std::time::{Duration, Instant};
@@ -17,33 +18,39 @@ use super::executors::Executor;
 use super::leases::Leased;
 use super::table::Index;
 
-/// A test that would start within this many seconds stays where it is: moving it costs a round trip, and the event of
-/// its start may already be on its way.
+/// A test that would start within this many seconds is not stolen: moving it costs a round trip,
+/// and its start event may already be in flight.
 const MIN_WAIT_TO_MOVE: f64 = 0.1;
-/// A test is late if it has been running, or waiting to run, for this many times its expected length ...
+/// A test is late once it has been running, or waiting to run, for this many times its expected
+/// length.
 const LATE_FACTOR: f64 = 3.0;
-/// ... and for at least this many seconds ...
+/// The minimum time in seconds before a test is considered late.
 const MIN_LATENESS: f64 = 1.0;
-/// ... or for this many seconds, if no test has finished yet.
+/// The time in seconds before a test is considered late, if no test has finished yet.
 const LATE_UNMEASURED: f64 = 10.0;
-/// Factor on these limits for each further copy of the test that is leased.
-const PATIENCE_GROWTH: f64 = 4.0;
-/// Maximum number of live leases of one test. This machine may run one more, so that the run ends whatever peers do.
+/// The factor by which these thresholds grow with each additional copy of the test.
+const THRESHOLD_GROWTH: f64 = 4.0;
+/// Maximum number of live leases per test. This machine may run one more, so that the run finishes
+/// whatever the peers do.
 const MAX_COPIES: usize = 3;
 
-/// The most tests that one sweep moves, and the most that it copies, so that no input takes long.
+/// Maximum number of tests that one sweep steals, and also that it copies. This bounds the time
+/// spent on one input.
 const MAX_PER_SWEEP: u64 = 2048;
-/// A peer that has not given back a test for this long is given up: the group would wait for ever.
+/// A peer that has not handed back a withdrawn test within this time is quarantined, or the group
+/// would wait forever.
 const HAND_BACK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The seconds that an idle executor needs for a typical test, and its number.
+/// An idle executor's time in seconds for a typical test, and its id.
 type Idle = (f64, ExecutorId);
 
 impl SchedulerCore {
-    /// Finds work for idle executors. Leases after `last_sent` are not sent yet, and stay. `look_for_late`: time has
-    /// passed or an executor is suspected, so late tests are copied too.
-    pub(super) fn relieve(&mut self, now: Instant, last_sent: LeaseId, look_for_late: bool) {
-        // An executor that is idle after `assign` could get none of the waiting tests, if there are any.
+    /// Finds work for idle executors. Leases after `last_sent` have not been sent yet and are left
+    /// alone. If `look_for_late` is set (after a tick, or when an executor is suspected), late
+    /// tests are copied too.
+    pub(super) fn rebalance(&mut self, now: Instant, last_sent: LeaseId, look_for_late: bool) {
+        // Queued tests need not be considered here: an executor that is still idle after `assign`
+        // is not eligible for any of them.
         if self.executors.len() < 2 || self.leases.live() == 0 {
             return;
         }
@@ -69,15 +76,16 @@ impl SchedulerCore {
         }
     }
 
-    /// Lets idle executors take over tests that others would start much later, the last ones first.
+    /// Lets idle executors steal tests that others would start much later, newest first.
     fn take_over(&mut self, now: Instant, last_sent: LeaseId, idle: &[Idle]) {
         let typical = self.typical.seconds();
-        // The bits of positive numbers are in the same order as the numbers.
+        // Positive floats sort in the same order as their bit patterns, which implement `Ord`.
         let by_wait = |(id, executor): (ExecutorId, &Executor)| {
             let wait = executor.wait(executor.rate(now, typical));
             (wait >= MIN_WAIT_TO_MOVE).then_some((wait.to_bits(), id))
         };
-        // The victim is always the executor whose queue is longest in seconds. It is ranked anew after each move.
+        // The victim is always the executor with the longest queue in seconds. It is re-ranked
+        // after each move.
         let mut victims: BinaryHeap<_> = self.executors.iter().filter_map(by_wait).collect();
         let mut movable = BTreeMap::new();
         let before = self.leases.last().0;
@@ -95,8 +103,9 @@ impl SchedulerCore {
                 };
                 let ends_there =
                     f64::from_bits(wait) + busy.slots() as f64 / busy.rate(now, typical);
-                // A move pays only if the thief ends the test before the victim would. If it does not pay for this thief,
-                // it pays for none: the remaining thieves are slower, and the remaining victims less busy.
+                // A move only helps if the thief finishes the test before the victim would. If it
+                // does not help this thief, it helps none: the remaining thieves are slower, and
+                // the remaining victims less busy.
                 if length > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
                     return;
                 }
@@ -110,10 +119,12 @@ impl SchedulerCore {
         }
     }
 
-    /// Returns the leases that others may take over from an executor, oldest first.
+    /// Returns the leases that can be stolen from an executor, oldest first.
     pub(super) fn movable(&self, executor: ExecutorId, last_sent: LeaseId) -> Vec<LeaseId> {
         let waits = |leased: &Leased| {
-            leased.live && leased.started.is_none() && !self.is_checked(leased.index)
+            leased.live
+                && leased.started.is_none()
+                && !self.is_confirming_or_rerunning(leased.index)
         };
         let movable = self
             .leases
@@ -139,20 +150,21 @@ impl SchedulerCore {
         }
     }
 
-    /// Lets idle executors run copies of tests that are late elsewhere, the latest first. A test that has not even
-    /// started is withdrawn from the other executor.
+    /// Lets idle executors run copies of tests that are late elsewhere, most overdue first. If the
+    /// original has not even started, it is withdrawn.
     fn copy_late(&mut self, now: Instant, last_sent: LeaseId, idle: &[Idle]) {
         let mut late: Vec<(f64, LeaseId)> = self
             .leases
             .live_until(last_sent)
-            .filter(|(_, leased)| !self.is_checked(leased.index))
+            .filter(|(_, leased)| !self.is_confirming_or_rerunning(leased.index))
             .filter_map(|(lease, leased)| Some((self.lateness(now, leased)?, lease)))
             .collect();
         late.sort_by(|a, b| b.0.total_cmp(&a.0));
         let mut still_idle = idle;
         let before = self.leases.last().0;
         for (_, lease) in late {
-            // Executors that earlier copies have filled are dropped from the front, so that they are not searched again.
+            // Executors that earlier copies have filled are dropped from the front, so that they
+            // are not searched again.
             while let [(_, first), rest @ ..] = still_idle
                 && !self.executors.get(*first).is_some_and(Executor::is_idle)
             {
@@ -174,13 +186,14 @@ impl SchedulerCore {
             let begun = started.is_some();
             let since = started.unwrap_or(leased.since);
             if self.table.constraint(index).group.is_some() {
-                self.bring_home(lease, idle);
+                self.move_to_local(lease, idle);
                 continue;
             }
             let Some(id) = self.executor_for_copy(now, lease, index, still_idle) else {
                 continue;
             };
-            // A test that has begun keeps running there, since it may still finish first.
+            // A test that has started keeps running on its original executor, since it may still
+            // finish first.
             if !begun {
                 self.withdraw(lease);
             }
@@ -199,15 +212,15 @@ impl SchedulerCore {
         }
     }
 
-    /// Takes a test of a group back from a peer on which it is late, if this machine is idle. From then on it runs only
-    /// here, so that it is not moved again and again.
-    fn bring_home(&mut self, lease: LeaseId, idle: &[Idle]) {
+    /// Reclaims a group's test from a peer where it is late, if this machine is idle. The test is
+    /// then pinned to this machine, so that it is not moved again and again.
+    fn move_to_local(&mut self, lease: LeaseId, idle: &[Idle]) {
         let is_local = |id| self.executors.get(id).is_some_and(Executor::is_local);
-        let may_come_home = self
+        let may_move = self
             .leases
             .get(lease)
             .is_some_and(|leased| !is_local(leased.executor) && self.runs_locally(leased.index));
-        if may_come_home
+        if may_move
             && idle.iter().any(|&(_, id)| is_local(id))
             && let Some(index) = self.hand_back(lease, |from| taken_back(from, "it is late there"))
         {
@@ -216,8 +229,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Returns the idle executor that should run another copy of a test, if all its copies are late and `lease` is the
-    /// newest.
+    /// Returns the idle executor that should run another copy of a test, if all its copies are late
+    /// and `lease` is the newest.
     fn executor_for_copy(
         &self,
         now: Instant,
@@ -269,28 +282,30 @@ impl SchedulerCore {
         } else {
             LATE_UNMEASURED
         };
-        // A test that has not started is not to blame for the queue ahead of it.
+        // Time spent behind other tests in the executor's queue does not count as lateness.
         let ahead = if leased.started.is_some() {
             0.0
         } else {
             executor.wait(executor.rate(now, typical))
         };
-        // Each copy makes the next one wait longer, so that a test that is simply slow does not fill all idle executors.
-        // A test of a group is moved instead of copied, which loses the time that it has run: that counts as one copy.
+        // Each copy raises the threshold for the next, so that a test that is simply slow does not
+        // fill all idle executors. A group's test is moved rather than copied, which discards its
+        // progress, so that counts as one copy.
         let is_moved = self.table.constraint(leased.index).group.is_some();
         let others = self.leases.live_of(leased.index) - 1 + usize::from(is_moved);
-        let patience = (expected + ahead) * PATIENCE_GROWTH.powi(others as i32);
-        let late = elapsed - if executor.suspected { 0.0 } else { patience };
+        let threshold = (expected + ahead) * THRESHOLD_GROWTH.powi(others as i32);
+        let late = elapsed - if executor.suspected { 0.0 } else { threshold };
         (late > 0.0).then_some(late)
     }
 
     fn may_run(&self, id: ExecutorId, index: Index) -> bool {
         self.is_allowed(id, index)
-            && !self.has_failed_to_run(id, index)
+            && !self.is_barred_from(id, index)
             && !self.needs_isolation(id, index)
     }
 
-    /// Withdraws the lease of a test, which the caller has to queue. Returns `None` if the lease was not live.
+    /// Withdraws a test's lease. The caller must requeue the test. Returns `None` if the lease was
+    /// not live.
     fn hand_back(&mut self, lease: LeaseId, why: impl FnOnce(Place) -> Why) -> Option<Index> {
         let leased = self.leases.get(lease)?;
         let index = leased.index;
@@ -308,11 +323,15 @@ impl SchedulerCore {
         Some(index)
     }
 
-    /// Gives up peers that do not give back tests of groups.
-    pub(super) fn give_up_holders(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        for executor in self.leases.not_given_back(now, HAND_BACK_TIMEOUT) {
+    /// Quarantines peers that fail to hand back the withdrawn tests of groups.
+    pub(super) fn quarantine_unresponsive_holders(
+        &mut self,
+        now: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        for executor in self.leases.overdue_withdrawals(now, HAND_BACK_TIMEOUT) {
             if let Place::Peer(peer) = self.executors.place(executor) {
-                self.quarantine(&peer, "it does not end a test that was withdrawn", effects);
+                self.quarantine(&peer, "it did not stop a withdrawn test", effects);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Compares a workspace with a tree and corrects the differences as the blobs arrive.
+//! Compares a workspace with a tree, and applies the differences as the blobs arrive.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_messages::inputs::{
-    Digest, DirectoryEntry, EntryKind, PackPart, Survey, SurveyedDirectory, Unpacked,
+    Digest, DirectoryEntry, EntryKind, Inventory, InventoryDirectory, PackPart, Unpacked,
 };
 use flotilla_os::is_damage;
 use rayon::prelude::*;
@@ -18,7 +18,7 @@ use rustix::io::Errno;
 
 use super::confined::{self, Trash, enter};
 use super::state::{FileTable, Files, KeptFile};
-use super::{SLACK, WorkspaceError};
+use super::{ENTRY_OVERHEAD, WorkspaceError};
 use crate::blobs::{BlobStore, Located, PackName};
 use crate::disk::DiskError;
 use crate::{copy_and_digest, digest_of};
@@ -26,7 +26,7 @@ use crate::{copy_and_digest, digest_of};
 /// The number of files of one directory that a thread writes at a time.
 const FILES_PER_TASK: usize = 64;
 
-/// The results of an update.
+/// Statistics about an update.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Updated {
     /// The number of files that were already correct.
@@ -35,14 +35,15 @@ pub struct Updated {
     pub written: u64,
     /// The size of the written files in bytes.
     pub bytes: u64,
-    /// The number of directory entries that were removed. A directory with everything in it counts as one.
+    /// The number of directory entries that were removed. A directory with everything in it counts
+    /// as one.
     pub removed: u64,
 }
 
-/// A workspace that is being changed to match a tree.
+/// An in-progress update of a workspace to match a tree.
 #[derive(Debug)]
-pub struct Laying {
-    tree: Survey,
+pub struct WorkspaceUpdate {
+    tree: Inventory,
     root: OwnedFd,
     /// The path of the root, for messages.
     root_path: PathBuf,
@@ -87,17 +88,17 @@ enum Written {
     Damaged,
 }
 
-impl Laying {
+impl WorkspaceUpdate {
     pub(super) fn begin(
-        tree: Survey,
+        tree: Inventory,
         root: OwnedFd,
         root_path: PathBuf,
         trash: Trash,
         before: &FileTable,
         owner: Option<u32>,
     ) -> Result<Self, WorkspaceError> {
-        let mut laying = Self {
-            tree: Survey::default(),
+        let mut update = Self {
+            tree: Inventory::default(),
             root,
             root_path,
             trash,
@@ -107,24 +108,24 @@ impl Laying {
             share_blocks: AtomicBool::new(true),
             owner,
         };
-        laying.compare(&tree, before)?;
-        laying.tree = tree;
-        Ok(laying)
+        update.compare(&tree, before)?;
+        update.tree = tree;
+        Ok(update)
     }
 
-    /// Returns the tree that is being laid out.
-    pub fn tree(&self) -> &Survey {
+    /// Returns the target tree.
+    pub fn tree(&self) -> &Inventory {
         &self.tree
     }
 
-    /// Returns about how many bytes on disk the files take that are still to be written.
+    /// Estimates the disk space in bytes needed for the files that are still to be written.
     pub fn bytes_left(&self) -> u64 {
         let sizes = self
             .wanted
             .values()
             .flatten()
             .filter_map(|at| size(self.entry(*at)));
-        sizes.map(|size| size + SLACK).sum()
+        sizes.map(|size| size + ENTRY_OVERHEAD).sum()
     }
 
     pub(super) fn into_parts(self) -> (Trash, FileTable, Updated) {
@@ -141,9 +142,11 @@ impl Laying {
         Ok(())
     }
 
-    /// Writes the remaining files from the store. Returns the digests of the blobs that the store lacks, sorted.
+    /// Writes the remaining files from the store. Returns the digests of the blobs that the store
+    /// lacks, sorted.
     pub(super) fn rest(&mut self, store: &mut BlobStore) -> Result<Vec<Digest>, WorkspaceError> {
-        // First, find each blob without reading it. If any is missing, the client is asked before anything is copied.
+        // First locate every blob without reading it, so that missing ones can be requested before
+        // anything is copied.
         let mut missing = Vec::new();
         let mut files = Vec::new();
         let mut packs: BTreeMap<PackName, Vec<Digest>> = BTreeMap::new();
@@ -155,7 +158,8 @@ impl Laying {
             let actual = located.size();
             let mut claims = places.iter().filter_map(|at| size(self.entry(*at)));
             if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
-                // Either the tree lies or the file is damaged. A lie must not cost other clients their blob.
+                // Either the tree is wrong or the file is damaged. Check which, so that a bad tree
+                // cannot evict a blob that other clients need.
                 if store.check(digest)? {
                     return Err(WorkspaceError::Size {
                         digest: *digest,
@@ -175,7 +179,8 @@ impl Laying {
             missing.sort_unstable();
             return Ok(missing);
         }
-        // Small blobs are written pack by pack, so that each pack is unpacked once. A damaged pack has no body.
+        // Small blobs are written pack by pack, so that each pack is unpacked once. A damaged pack
+        // has no body.
         for (pack, digests) in packs {
             let body = store.body(pack)?;
             let blob = |digest: &Digest| body.as_ref().and_then(|body| body.get(digest));
@@ -185,7 +190,7 @@ impl Laying {
                 .filter_map(|digest| Some((*digest, FileContent::Bytes(blob(digest)?))));
             self.write(found)?;
         }
-        // Large blobs are verified while they are copied, so their damage shows only now.
+        // Large blobs are verified while they are copied, so damage is only detected here.
         let blobs = files
             .iter()
             .map(|(digest, path, size)| (*digest, FileContent::Blob { path, size: *size }));
@@ -198,8 +203,9 @@ impl Laying {
         Ok(missing)
     }
 
-    /// Creates directories and links, removes what the tree does not have, and records which files must be written.
-    fn compare(&mut self, tree: &Survey, before: &FileTable) -> Result<(), WorkspaceError> {
+    /// Creates directories and symlinks, removes entries that are not in the tree, and records
+    /// which files must be written.
+    fn compare(&mut self, tree: &Inventory, before: &FileTable) -> Result<(), WorkspaceError> {
         self.make_directories(tree)?;
         let Self {
             root,
@@ -213,7 +219,8 @@ impl Laying {
         } = self;
         let failed =
             |place, error: Errno| DiskError::at("update", &shown(root_path, place, b""))(error);
-        // A job's first test waits for this, and most of it is one system call for each file.
+        // Run in parallel: a job's first test waits for this, and it takes one system call per
+        // file.
         let found: Vec<_> = (tree.directories.par_iter())
             .map(|place| Differences::find(root, place, before.0.get(&place.path), *owner))
             .collect();
@@ -236,8 +243,8 @@ impl Laying {
         Ok(())
     }
 
-    /// Creates the directories of the tree, and gives them their permission bits and their owner.
-    fn make_directories(&mut self, tree: &Survey) -> Result<(), WorkspaceError> {
+    /// Creates the directories of the tree, and sets their permissions and owner.
+    fn make_directories(&mut self, tree: &Inventory) -> Result<(), WorkspaceError> {
         let Self {
             root,
             root_path,
@@ -245,13 +252,13 @@ impl Laying {
             owner,
             ..
         } = self;
-        // The directories on the path to the current one. In a survey, each directory comes after its parent.
-        let mut way: Vec<OwnedFd> = Vec::new();
+        // The ancestors of the current directory. The tree lists each directory after its parent.
+        let mut ancestors: Vec<OwnedFd> = Vec::new();
         for place in &tree.directories {
-            way.truncate(place.depth);
+            ancestors.truncate(place.depth);
             let failed =
                 |error: Errno| DiskError::at("update", &shown(root_path, place, b""))(error);
-            let opened = match way.last() {
+            let opened = match ancestors.last() {
                 None => root.try_clone().map_err(DiskError::at("open", root_path))?,
                 Some(parent) => {
                     let name = place
@@ -263,13 +270,14 @@ impl Laying {
                 }
             };
             confined::set_directory_mode(&opened).map_err(failed)?;
-            confined::give(&opened, *owner).map_err(failed)?;
-            way.push(opened);
+            confined::ensure_owner(&opened, *owner).map_err(failed)?;
+            ancestors.push(opened);
         }
         Ok(())
     }
 
-    /// Writes the files that have these blobs, on all cores. Returns the digests of blobs that are missing or damaged.
+    /// Writes the files that have these blobs, on all cores. Returns the digests of blobs that are
+    /// missing or damaged.
     fn write<'b>(
         &mut self,
         blobs: impl Iterator<Item = (Digest, FileContent<'b>)>,
@@ -284,8 +292,8 @@ impl Laying {
                 });
             }
         }
-        // Each task writes to one directory, and opens only that: a large tree has more directories than a process may
-        // have descriptors.
+        // Each task writes to one directory, and opens only that: a large tree has more directories
+        // than a process may have descriptors.
         files.sort_unstable_by_key(|file| file.at);
         let tasks: Vec<_> = files
             .chunk_by(|a, b| a.at.directory == b.at.directory)
@@ -295,7 +303,8 @@ impl Laying {
             .into_par_iter()
             .flat_map_iter(|files| self.write_some(files))
             .collect();
-        // Even after an error, the state must record each file that was written, or it would be written again.
+        // Even after an error, the state must record each file that was written, or it would be
+        // written again.
         let mut damaged = Vec::new();
         let mut first_error = None;
         for (file, result) in files.iter().zip(results) {
@@ -338,13 +347,13 @@ impl Laying {
         files.iter().map(write).collect()
     }
 
-    /// Returns the entry of a file. Every place was taken from this tree.
+    /// Returns a file's entry. Every `FilePlace` comes from this tree, so the indices are valid.
     fn entry(&self, at: FilePlace) -> &DirectoryEntry {
         &self.tree.directories[at.directory].directory.entries()[at.entry]
     }
 }
 
-/// Returns the size that the tree states for a file.
+/// Returns a file's size according to the tree.
 fn size(entry: &DirectoryEntry) -> Option<u64> {
     match entry.node {
         EntryKind::File { size, .. } => Some(size),
@@ -353,13 +362,13 @@ fn size(entry: &DirectoryEntry) -> Option<u64> {
 }
 
 /// Returns the path of an entry, for messages.
-fn shown(root: &Path, directory: &SurveyedDirectory, name: &[u8]) -> PathBuf {
+fn shown(root: &Path, directory: &InventoryDirectory, name: &[u8]) -> PathBuf {
     let part = |bytes| Path::new(OsStr::from_bytes(bytes));
     root.join(part(&directory.path)).join(part(name))
 }
 
-/// Writes a file that does not exist. If this fails, the next update writes it again, since the state does not mention
-/// it.
+/// Writes a file that does not exist yet. If this fails, the file is missing from the state, so the
+/// next update writes it again.
 fn write_file(
     directory: &OwnedFd,
     entry: &DirectoryEntry,
@@ -392,7 +401,7 @@ fn write_file(
         blob => blob?,
     };
     let file = confined::create(directory, name, mode)?;
-    // One byte more shows that the file is too long.
+    // Read one extra byte to detect a file that is too long.
     let bytes = (&blob).take(size.saturating_add(1));
     let read = if share_blocks.load(Ordering::Relaxed)
         && rustix::fs::ioctl_ficlone(&file, &blob).is_ok()
@@ -409,25 +418,25 @@ fn write_file(
     }
 }
 
-/// The differences of one directory, without those of the directories in it.
+/// The differences between one directory and the tree, excluding subdirectories.
 #[derive(Debug, Default)]
 struct Differences {
-    /// The files that are as they were laid out, and as the tree has them.
+    /// The files that are unmodified and match the tree.
     pub kept: Files,
     /// The files that must be written: the index of the entry, and its blob.
     pub missing: Vec<(usize, Digest)>,
-    /// The names of what is in the place of those.
+    /// The names of existing entries that those files will replace.
     outdated: Vec<Vec<u8>>,
-    /// The names that the tree does not have.
+    /// The names that are not in the tree.
     surplus: Vec<Vec<u8>>,
 }
 
 impl Differences {
-    /// Compares a directory, which must exist. `before` is what was laid out in it. Changes nothing, so that many
-    /// directories can be compared at once.
+    /// Compares a directory, which must exist, with the tree. `before` lists the files last written
+    /// to it. This is read-only, so directories can be compared in parallel.
     pub fn find(
         root: &OwnedFd,
-        place: &SurveyedDirectory,
+        place: &InventoryDirectory,
         before: Option<&Files>,
         owner: Option<u32>,
     ) -> Result<Self, Errno> {
@@ -440,7 +449,7 @@ impl Differences {
             ..Self::default()
         };
         let mut kept = Vec::new();
-        // Both are sorted.
+        // The names and the tree's entries are both sorted, so they can be matched in one pass.
         let mut names = names.into_iter().peekable();
         for (at, entry) in place.directory.entries().iter().enumerate() {
             let name = names.next_if(|name| name == entry.name.as_bytes());
@@ -470,12 +479,12 @@ impl Differences {
         })
     }
 
-    /// Removes what is outdated or surplus, and creates the links. Returns the number of entries that were removed, not
-    /// counting those that files will replace.
+    /// Removes what is outdated or surplus, and creates the links. Returns the number of entries
+    /// that were removed, not counting those that files will replace.
     pub fn clear(
         &self,
         root: &OwnedFd,
-        place: &SurveyedDirectory,
+        place: &InventoryDirectory,
         trash: &mut Trash,
     ) -> Result<u64, Errno> {
         let links: Vec<_> = (place.directory.entries().iter())

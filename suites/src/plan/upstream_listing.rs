@@ -1,33 +1,35 @@
-//! The tests that the tree's own runner would run, for `runner verify`.
+//! Lists the tests that the upstream runner would run, for `runner verify`.
 
 use std::collections::BTreeMap;
 
 use super::layout::SUITE_FILE;
 use super::tree::Tree;
 use crate::files::python::ScriptOutput;
-use crate::kind::{OwnTest, RunnerQuery};
-use crate::kit::error::OwnRunnerError;
+use crate::kind::{RunnerQuery, UpstreamTest};
+use crate::kit::error::UpstreamRunnerError;
 
-/// The answer of the tree's own runner.
+/// The upstream runner's listing.
 #[derive(Debug)]
-pub struct OwnListing<'a> {
+pub struct UpstreamListing<'a> {
     /// The runner, relative to the root.
     pub runner: &'static str,
-    /// The selected suites that it was not asked for, with the reason.
+    /// The selected suites that were excluded from the query, each with the reason.
     pub left_out: BTreeMap<String, &'static str>,
     tree: &'a Tree,
-    /// The suites of which it has listed all tests, because it has no way to select the requested ones.
+    /// The suites for which the runner listed all tests, because it cannot select just the
+    /// requested ones.
     widened: Vec<String>,
     output: ScriptOutput,
 }
 
 impl Tree {
-    /// Asks the tree's own runner which tests it would run with the options that the tree was opened with. Runs no test.
-    /// Options that only `runner` has, such as `--exclude`, are not passed on.
+    /// Queries the upstream runner for the tests that it would run with this tree's options,
+    /// without running any. Options that only `runner` supports, such as `--exclude`, are not
+    /// passed on.
     ///
     /// # Errors
-    /// [`OwnRunnerError`]
-    pub fn own_listing(&self) -> Result<OwnListing<'_>, OwnRunnerError> {
+    /// [`UpstreamRunnerError`]
+    pub fn upstream_listing(&self) -> Result<UpstreamListing<'_>, UpstreamRunnerError> {
         let run = &self.run;
         let RunnerQuery {
             runner,
@@ -37,17 +39,17 @@ impl Tree {
             widened,
         } = self.project.checkout.query(&self.selectors)?;
         if !run.root().join(runner).is_file() {
-            return Err(OwnRunnerError::Missing);
+            return Err(UpstreamRunnerError::Missing);
         }
         if !is_built {
-            return Err(OwnRunnerError::NoBuild(runner));
+            return Err(UpstreamRunnerError::NoBuild(runner));
         }
-        let left_out = self.suites_not_to_ask_for();
+        let left_out = self.suites_unknown_upstream();
         args.insert(0, Vec::from_iter(left_out.keys().cloned()).join(",").into());
         let output = script
             .run(args, &run.options.listings)
-            .map_err(|source| OwnRunnerError::Failed { runner, source })?;
-        Ok(OwnListing {
+            .map_err(|source| UpstreamRunnerError::Failed { runner, source })?;
+        Ok(UpstreamListing {
             runner,
             left_out,
             tree: self,
@@ -56,15 +58,15 @@ impl Tree {
         })
     }
 
-    /// Returns the selected suites that the tree's own runner cannot list, with the reason.
-    fn suites_not_to_ask_for(&self) -> BTreeMap<String, &'static str> {
+    /// Returns the selected suites that the upstream runner cannot list, each with the reason.
+    fn suites_unknown_upstream(&self) -> BTreeMap<String, &'static str> {
         let names = self.suites.iter().map(|suite| &suite.name);
         let custom = names.filter(|name| self.run.test_root.join(name).join(SUITE_FILE).exists());
         let custom =
             custom.map(|name| (name.clone(), "it has a suite.toml, which only runner reads"));
         let named = self.project.named_suites.iter();
         named
-            .map(|name| (name.clone(), "an option names it"))
+            .map(|name| (name.clone(), "it is defined by an option"))
             .chain(custom)
             .chain(
                 self.gaps
@@ -76,10 +78,10 @@ impl Tree {
     }
 }
 
-impl OwnListing<'_> {
+impl UpstreamListing<'_> {
     /// Returns the tests in the order in which they would start.
-    pub fn tests(&self) -> impl Iterator<Item = Result<OwnTest, OwnRunnerError>> {
-        let unreadable = |source| OwnRunnerError::Failed {
+    pub fn tests(&self) -> impl Iterator<Item = Result<UpstreamTest, UpstreamRunnerError>> {
+        let unreadable = |source| UpstreamRunnerError::Failed {
             runner: self.runner,
             source,
         };
@@ -90,12 +92,12 @@ impl OwnListing<'_> {
         all.filter(|test| test.as_ref().map_or(true, |test| self.is_requested(test)))
     }
 
-    fn is_requested(&self, test: &OwnTest) -> bool {
+    fn is_requested(&self, test: &UpstreamTest) -> bool {
         let (suite, name) = test.name.split_once('/').unwrap_or_default();
         !self.widened.iter().any(|widened| widened == suite)
             || self
                 .tree
                 .suite(suite)
-                .is_some_and(|suite| suite.filter.takes(name, |_| ()))
+                .is_some_and(|suite| suite.filter.matches(name, |_| ()))
     }
 }

@@ -1,4 +1,4 @@
-//! The texts and charts that the page and `peerd top` have in common.
+//! Labels, number formatting and chart data shared by the web page and `peerd top`.
 
 use flotilla_messages::port::activity::{
     Activity, JobActivity, JobStage, RunProgress, SAMPLE_SECONDS, Sample, Subject,
@@ -9,22 +9,22 @@ use super::{Cluster, Member};
 
 /// The headings of [`numbers`].
 pub const COLUMNS: [&str; 5] = ["Running", "Tests/s", "Queued", "Load", "Store"];
-/// Stands for a number that is not known.
+/// Placeholder for an unknown number.
 pub const UNKNOWN: &str = "–";
-/// Stands for an empty list of runs.
+/// Placeholder for an empty list of runs.
 pub const NO_RUNS: &str = "No active runs reported.";
-/// Stands for an empty list of refusals.
+/// Placeholder for an empty list of rejections.
 pub const NO_REFUSALS: &str = "No refused machines or connections.";
 
-/// One sum over the cluster.
+/// A cluster-wide total, with its recent history.
 pub struct HourChart {
-    /// What is summed up.
+    /// The name of the quantity.
     pub title: &'static str,
-    /// The sum at this moment.
+    /// The current total.
     pub now: f32,
-    /// What it is a part of, such as `of 8 slots`; may be empty.
+    /// Context for the total, such as `of 8 slots`; may be empty.
     pub of: String,
-    /// The sum's averages over the [`period`], oldest first; `None` where nobody watched.
+    /// Averages over the [`period`], oldest first; `None` where no sample was taken.
     pub hour: Vec<Option<f32>>,
 }
 
@@ -35,15 +35,15 @@ impl HourChart {
     }
 }
 
-/// The part of the last hour that charts show. It grows in steps of five minutes, so that a young daemon's charts are
-/// more than a stroke.
+/// The part of the last hour that the charts show. The window grows in five-minute steps, so that
+/// the charts of a recently started daemon are more than a sliver.
 fn recent(cluster: &Cluster) -> &[Option<Sample>] {
     let hour = &cluster.activities.hour;
     let step = (5 * 60 / SAMPLE_SECONDS) as usize;
     &hour[hour.iter().position(Option::is_some).unwrap_or(0) / step * step..]
 }
 
-/// The time that charts show: `last 5 min`.
+/// The time span that the charts cover: `last 5 min`.
 pub fn period(cluster: &Cluster) -> String {
     format!(
         "last {} min",
@@ -51,7 +51,7 @@ pub fn period(cluster: &Cluster) -> String {
     )
 }
 
-/// The sums over the machines that report.
+/// Returns the totals over all reporting machines.
 pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
     let chart = |title, of, value: fn(Sample) -> f32| HourChart {
         title,
@@ -64,7 +64,7 @@ pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
     };
     let slots: u32 = members
         .iter()
-        .filter_map(|one| one.activity.and(one.slots))
+        .filter_map(|member| member.activity.and(member.slots))
         .map(u32::from)
         .sum();
     [
@@ -83,7 +83,7 @@ pub fn charts(cluster: &Cluster, members: &[Member<'_>]) -> [HourChart; 4] {
     ]
 }
 
-/// `0`, `0.4`, `7`, `128`.
+/// Formats a number with one decimal below 10: `0`, `0.4`, `7`, `128`.
 pub fn rounded(value: f32) -> String {
     if value < 10.0 {
         (value * 10.0).round() / 10.0
@@ -93,7 +93,7 @@ pub fn rounded(value: f32) -> String {
     .to_string()
 }
 
-/// `0 MiB`, `50 MiB`, `10 GiB`: binary units, like `work.store-limit`.
+/// Formats a size in binary units, like `work.store-limit`: `0 MiB`, `50 MiB`, `10 GiB`.
 pub fn store_size(bytes: u64) -> String {
     match bytes.div_ceil(1 << 20) {
         mib @ ..1024 => format!("{mib} MiB"),
@@ -101,7 +101,7 @@ pub fn store_size(bytes: u64) -> String {
     }
 }
 
-/// The daemon's version and age.
+/// The daemon's version and uptime.
 pub fn daemon(cluster: &Cluster) -> String {
     format!(
         "peerd {}, up {}",
@@ -110,7 +110,7 @@ pub fn daemon(cluster: &Cluster) -> String {
     )
 }
 
-/// The numbers of a machine, in the order of [`COLUMNS`].
+/// A machine's statistics, in the order of [`COLUMNS`].
 pub fn numbers(
     Member {
         activity,
@@ -134,7 +134,7 @@ pub fn numbers(
     ]
 }
 
-/// What a machine runs and for whom, each with how far that is.
+/// Lists what a machine is running and for whom, each entry with its progress.
 pub fn work(cluster: &Cluster, member: &Member<'_>) -> Vec<(String, String)> {
     let own = member.runs().iter().map(|run| {
         (
@@ -173,7 +173,7 @@ fn stage(job: &JobActivity) -> String {
     }
 }
 
-/// `v8/mjsunit`, as far as that is known.
+/// Formats a subject as `v8/mjsunit`, omitting unknown parts.
 pub fn subject(Subject { tree, suite }: &Subject) -> String {
     match (tree.as_str(), suite.as_str()) {
         ("", "") => "a job".to_owned(),
@@ -182,7 +182,7 @@ pub fn subject(Subject { tree, suite }: &Subject) -> String {
     }
 }
 
-/// `120 of 500 tests in 12 s`.
+/// Formats a run's progress, as in `120 of 500 tests in 12 s`.
 pub fn progress(run: &RunProgress) -> String {
     match run.total {
         Some(total) => format!("{} of {total} tests in {}", run.finished, span(run.seconds)),
@@ -194,7 +194,7 @@ pub fn progress(run: &RunProgress) -> String {
     }
 }
 
-/// A part of a whole, from 0 to 1 whatever a peer claims.
+/// Returns `part / whole`, clamped to 1 because the numbers come from a peer.
 pub fn fraction(part: u64, whole: u64) -> f32 {
     (part as f32 / whole.max(1) as f32).min(1.0)
 }

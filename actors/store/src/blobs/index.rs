@@ -1,27 +1,29 @@
-//! The accounts of a store: what it holds, what is pinned, and what must be evicted. No files, no clock.
+//! The in-memory index of a blob store: what it holds, what is pinned, and what to evict. This
+//! module does no I/O and reads no clock.
 //!
-//! A [`Unit`] is one file: a large blob, or a pack of small ones. Blobs in one file are evicted together. A pack stays
-//! while any of its blobs is pinned or was used recently.
+//! A [`Unit`] is one file: a large blob, or a pack of small ones. Blobs in one file are evicted
+//! together. A pack stays while any of its blobs is pinned or was used recently.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, PART_HEADER_SIZE};
 
-/// The minimum that file systems allocate, in bytes. A store of small files takes far more space than their sizes add
-/// up to.
+/// The minimum allocation size of file systems, in bytes. Small files use far more disk space than
+/// the sum of their sizes.
 const BLOCK: u64 = 4096;
-/// The number of small packs that are merged.
+/// The number of small packs that are merged into one.
 const PACKS_PER_MERGE: usize = 16;
 /// The maximum unpacked size of a small pack in bytes.
 const MAX_SMALL_PACK: u64 = (MAX_PACK_SIZE / PACKS_PER_MERGE) as u64;
 /// A day in nanoseconds.
 const DAY: i64 = 24 * 60 * 60 * 1_000_000_000;
 
-/// A pin, which keeps some blobs from being evicted, present or not, until it is removed.
+/// Identifies a pin, which protects a set of blobs from eviction until it is removed. The blobs
+/// need not be present yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PinId(u64);
 
-/// The content of one file.
+/// Identifies one file of the store, which is evicted as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Unit {
     /// One blob, by its digest.
@@ -30,29 +32,30 @@ pub(super) enum Unit {
     Pack(Digest),
 }
 
-/// There is not enough room, even if everything that is not pinned were evicted. Contains the bytes that cannot be
-/// evicted.
+/// There is not enough space, even after evicting everything that is not pinned. Contains the
+/// number of bytes that cannot be evicted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Pinned(pub u64);
 
-/// The accounts of a store. Times are in nanoseconds since the epoch, like mtimes.
+/// The index and space accounting of a store. Times are in nanoseconds since the epoch, like
+/// mtimes.
 #[derive(Debug, Default)]
-pub(super) struct BlobLedger {
+pub(super) struct BlobIndex {
     limit: u64,
     held: BTreeMap<Unit, HeldUnit>,
-    /// The place of each blob.
-    homes: HashMap<Digest, BlobPlace>,
+    /// The location of each blob.
+    locations: HashMap<Digest, BlobLocation>,
     /// All units that are held and not pinned, the least recently used first.
     evictable: BTreeSet<(i64, Unit)>,
     /// The number of pins on each digest, whether it is held or not.
     pinned: HashMap<Digest, u32>,
     pins: BTreeMap<PinId, Vec<Digest>>,
     next_pin: u64,
-    /// The room taken by units that are held, in bytes on disk.
+    /// The disk space used by stored units, in bytes.
     taken: u64,
-    /// The room promised to files that are arriving, in bytes on disk.
-    promised: u64,
-    /// The room of the units in `evictable`, in bytes on disk.
+    /// The disk space reserved for incoming files, in bytes.
+    reserved: u64,
+    /// The disk space used by the units in `evictable`, in bytes.
     evictable_room: u64,
 }
 
@@ -61,7 +64,7 @@ struct HeldUnit {
     /// The size of the file in bytes.
     size: u64,
     used: i64,
-    /// True if the file's mtime is older than `used`.
+    /// Whether `used` has advanced since it was last saved as the file's mtime.
     touched: bool,
     /// The blobs stored in this unit.
     blobs: Box<[Digest]>,
@@ -69,17 +72,17 @@ struct HeldUnit {
     pinned: u32,
 }
 
-/// The place of a blob.
+/// The location of a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct BlobPlace {
+pub(super) struct BlobLocation {
     pub unit: Unit,
     /// The blob's size in bytes.
     pub size: u64,
-    /// The blob's last use; that of its unit if it has not been used since the unit was added.
+    /// When the blob was last used. Defaults to the time of its unit.
     pub used: i64,
 }
 
-impl BlobLedger {
+impl BlobIndex {
     pub fn new(limit: u64) -> Self {
         Self {
             limit,
@@ -91,19 +94,19 @@ impl BlobLedger {
         self.limit
     }
 
-    /// Returns the room that is taken or promised, in bytes on disk.
+    /// Returns the disk space that is used or reserved, in bytes.
     pub fn used(&self) -> u64 {
-        self.taken.saturating_add(self.promised)
+        self.taken.saturating_add(self.reserved)
     }
 
     /// Returns the number of blobs.
     pub fn len(&self) -> usize {
-        self.homes.len()
+        self.locations.len()
     }
 
-    /// Adds a unit whose file has this size in bytes, with its blobs and their sizes. A unit that is already known is
-    /// not changed, and a blob that is held already keeps its place. Returns false if all blobs of a new unit are held
-    /// already: then the unit is not added, and its file is useless.
+    /// Adds a unit with a file of `size` bytes, along with its blobs and their sizes. Known units
+    /// are left unchanged, and blobs that are already stored keep their location. Returns false if
+    /// a new unit contains no new blobs, in which case it is not added and its file is redundant.
     pub fn insert(
         &mut self,
         unit: Unit,
@@ -116,9 +119,9 @@ impl BlobLedger {
         }
         let mut new = Vec::new();
         for (digest, size) in blobs {
-            self.homes.entry(digest).or_insert_with(|| {
+            self.locations.entry(digest).or_insert_with(|| {
                 new.push(digest);
-                BlobPlace { unit, size, used }
+                BlobLocation { unit, size, used }
             });
         }
         if new.is_empty() {
@@ -128,7 +131,7 @@ impl BlobLedger {
             .iter()
             .filter(|digest| self.pinned.contains_key(digest))
             .count();
-        // A pack holds far fewer blobs than that.
+        // A pack holds far fewer than `u32::MAX` blobs.
         let pinned = u32::try_from(pinned).unwrap_or(u32::MAX);
         self.held.insert(
             unit,
@@ -154,7 +157,7 @@ impl BlobLedger {
             return;
         };
         for digest in &held.blobs {
-            self.homes.remove(digest);
+            self.locations.remove(digest);
         }
         self.taken -= room(held.size);
         if self.evictable.remove(&(held.used, unit)) {
@@ -162,14 +165,14 @@ impl BlobLedger {
         }
     }
 
-    /// Returns the place of a blob, if it is held.
-    pub fn home(&self, digest: &Digest) -> Option<BlobPlace> {
-        self.homes.get(digest).copied()
+    /// Returns the location of a blob, if it is stored.
+    pub fn location(&self, digest: &Digest) -> Option<BlobLocation> {
+        self.locations.get(digest).copied()
     }
 
     /// Records that a blob is used now. Returns whether it is held.
     pub fn touch(&mut self, digest: &Digest, now: i64) -> bool {
-        let Some(place) = self.homes.get_mut(digest) else {
+        let Some(place) = self.locations.get_mut(digest) else {
             return false;
         };
         place.used = place.used.max(now);
@@ -197,25 +200,25 @@ impl BlobLedger {
             .collect()
     }
 
-    /// Promises room for a file of this size. Returns the units that were removed from the ledger for it: the least
-    /// recently used ones, and no more than needed.
-    pub fn promise(&mut self, size: u64) -> Result<Vec<Unit>, Pinned> {
+    /// Reserves space for a file of this size. Returns the units that were evicted from the index
+    /// to make room: the least recently used ones, and no more than necessary.
+    pub fn reserve(&mut self, size: u64) -> Result<Vec<Unit>, Pinned> {
         let wanted = self.used().saturating_add(room(size));
         let excess = wanted.saturating_sub(self.limit);
         if excess > self.evictable_room {
             return Err(Pinned(self.used() - self.evictable_room));
         }
-        self.promised += room(size);
-        Ok(self.shed())
+        self.reserved += room(size);
+        Ok(self.trim_to_limit())
     }
 
-    /// Withdraws a promise, once the file is complete or has been given up.
+    /// Releases a reservation, once the file is complete or has been abandoned.
     pub fn release(&mut self, size: u64) {
-        self.promised -= room(size);
+        self.reserved -= room(size);
     }
 
-    /// Removes units that exceed the limit, except pinned ones, and returns them.
-    pub fn shed(&mut self) -> Vec<Unit> {
+    /// Evicts unpinned units until the store is within its limit, and returns them.
+    pub fn trim_to_limit(&mut self) -> Vec<Unit> {
         let mut evicted = Vec::new();
         while self.used() > self.limit {
             let Some((_, unit)) = self.evictable.first().copied() else {
@@ -233,13 +236,13 @@ impl BlobLedger {
     }
 
     /// Returns the blobs of a unit, in the order in which they are stored.
-    pub fn blobs(&self, unit: Unit) -> impl Iterator<Item = (Digest, BlobPlace)> {
+    pub fn blobs(&self, unit: Unit) -> impl Iterator<Item = (Digest, BlobLocation)> {
         let digests = self
             .held
             .get(&unit)
             .into_iter()
             .flat_map(|held| &held.blobs);
-        digests.filter_map(|digest| Some((*digest, self.home(digest)?)))
+        digests.filter_map(|digest| Some((*digest, self.location(digest)?)))
     }
 
     /// Keeps these blobs from being evicted, including those that arrive later.
@@ -253,7 +256,7 @@ impl BlobLedger {
             if *count > 1 {
                 continue;
             }
-            let Some(BlobPlace { unit, .. }) = self.homes.get(digest).copied() else {
+            let Some(BlobLocation { unit, .. }) = self.locations.get(digest).copied() else {
                 continue;
             };
             let Some(held) = self.held.get_mut(&unit) else {
@@ -279,7 +282,7 @@ impl BlobLedger {
                 continue;
             }
             self.pinned.remove(&digest);
-            let Some(BlobPlace { unit, .. }) = self.homes.get(&digest).copied() else {
+            let Some(BlobLocation { unit, .. }) = self.locations.get(&digest).copied() else {
                 continue;
             };
             let Some(held) = self.held.get_mut(&unit) else {
@@ -294,7 +297,7 @@ impl BlobLedger {
     }
 }
 
-/// Returns the room that a file of this size takes, in bytes on disk.
+/// Returns the disk space that a file of this size uses, in bytes.
 fn room(size: u64) -> u64 {
     size.max(1)
         .checked_next_multiple_of(BLOCK)
@@ -306,18 +309,20 @@ pub(super) fn day(time: i64) -> i64 {
     time.div_euclid(DAY)
 }
 
-/// One blob in use keeps its whole pack in the store, and each edit of a tree adds a few tiny packs. So blobs are sorted
-/// into new packs by the day of their last use. None is dropped: packs of unused blobs age like any other file.
+/// Plans a compaction. A single blob in use keeps its whole pack in the store, and every edit of a
+/// tree adds a few tiny packs, so blobs are regrouped into new packs by the day of their last use.
+/// No blob is dropped: packs of unused blobs age out like any other file.
 ///
-/// Returns groups of packs to be rewritten: a pack of which at least half was not needed on the day of its last use, or
-/// small packs of one day. The blobs of a group fit into one pack, and none of them is pinned.
-pub(super) fn plan_compaction(ledger: &BlobLedger) -> impl Iterator<Item = Vec<Digest>> {
+/// Returns groups of packs to rewrite. Each is either a single pack of which at least half was not
+/// needed on the day of its last use, or several small packs from the same day. The blobs of a
+/// group fit into one pack, and none of them is pinned.
+pub(super) fn plan_compaction(index: &BlobIndex) -> impl Iterator<Item = Vec<Digest>> {
     let mut small: BTreeMap<i64, Vec<Digest>> = BTreeMap::new();
-    ledger.unpinned().filter_map(move |(used, unit)| {
+    index.unpinned().filter_map(move |(used, unit)| {
         let Unit::Pack(name) = unit else { return None };
         let mut all = 0;
         let mut stale = 0;
-        for (_, blob) in ledger.blobs(unit) {
+        for (_, blob) in index.blobs(unit) {
             let size = blob.size + PART_HEADER_SIZE as u64;
             all += size;
             if day(blob.used) < day(used) {
@@ -349,95 +354,95 @@ mod tests {
         Unit::Blob(digest(number))
     }
 
-    /// Returns a ledger with room for this many small blobs.
-    fn ledger(blobs: u64) -> BlobLedger {
-        BlobLedger::new(blobs * BLOCK)
+    /// Returns an index with room for this many small blobs.
+    fn index(blobs: u64) -> BlobIndex {
+        BlobIndex::new(blobs * BLOCK)
     }
 
-    fn add(ledger: &mut BlobLedger, number: u8, now: i64) -> Vec<Unit> {
-        let evicted = ledger.promise(1).unwrap();
-        ledger.release(1);
-        ledger.insert(blob(number), 1, [(digest(number), 1)], now);
+    fn add(index: &mut BlobIndex, number: u8, now: i64) -> Vec<Unit> {
+        let evicted = index.reserve(1).unwrap();
+        index.release(1);
+        index.insert(blob(number), 1, [(digest(number), 1)], now);
         evicted
     }
 
     #[test]
     fn the_longest_unused_goes_first_and_no_more_than_needed() {
-        let mut ledger = ledger(3);
-        (1..=3).for_each(|number| assert_eq!(add(&mut ledger, number, number.into()), []));
-        assert!(ledger.touch(&digest(1), 9));
-        assert_eq!(add(&mut ledger, 4, 10), [blob(2)]);
-        assert_eq!(ledger.promise(BLOCK + 1), Ok(vec![blob(3), blob(1)]));
+        let mut index = index(3);
+        (1..=3).for_each(|number| assert_eq!(add(&mut index, number, number.into()), []));
+        assert!(index.touch(&digest(1), 9));
+        assert_eq!(add(&mut index, 4, 10), [blob(2)]);
+        assert_eq!(index.reserve(BLOCK + 1), Ok(vec![blob(3), blob(1)]));
     }
 
     #[test]
     fn a_pinned_blob_stays() {
-        let mut ledger = ledger(2);
-        add(&mut ledger, 1, 1);
-        let pin = ledger.pin([digest(1), digest(2)]);
-        let again = ledger.pin([digest(1)]);
-        add(&mut ledger, 2, 2);
+        let mut index = index(2);
+        add(&mut index, 1, 1);
+        let pin = index.pin([digest(1), digest(2)]);
+        let again = index.pin([digest(1)]);
+        add(&mut index, 2, 2);
         assert_eq!(
-            ledger.promise(1),
+            index.reserve(1),
             Err(Pinned(2 * BLOCK)),
             "the second came after it was pinned"
         );
-        ledger.unpin(pin);
-        ledger.unpin(pin);
+        index.unpin(pin);
+        index.unpin(pin);
         assert_eq!(
-            ledger.promise(1),
+            index.reserve(1),
             Ok(vec![blob(2)]),
             "the first is pinned by another still"
         );
-        assert_eq!(ledger.promise(1), Err(Pinned(2 * BLOCK)));
-        ledger.unpin(again);
-        assert_eq!(ledger.promise(1), Ok(vec![blob(1)]));
+        assert_eq!(index.reserve(1), Err(Pinned(2 * BLOCK)));
+        index.unpin(again);
+        assert_eq!(index.reserve(1), Ok(vec![blob(1)]));
     }
 
     #[test]
     fn a_pack_stays_while_any_blob_in_it_is_pinned_and_goes_with_all_of_them() {
-        let mut ledger = ledger(2);
+        let mut index = index(2);
         let pack = Unit::Pack(digest(99));
-        let pin = ledger.pin([digest(3)]);
-        assert!(ledger.insert(pack, BLOCK, (1..=3).map(|number| (digest(number), 7)), 1));
+        let pin = index.pin([digest(3)]);
+        assert!(index.insert(pack, BLOCK, (1..=3).map(|number| (digest(number), 7)), 1));
         assert!(
-            !ledger.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9),
+            !index.insert(Unit::Pack(digest(98)), 1, [(digest(2), 7)], 9),
             "nothing new in it"
         );
-        assert_eq!((ledger.len(), ledger.used()), (3, BLOCK));
+        assert_eq!((index.len(), index.used()), (3, BLOCK));
         assert_eq!(
-            ledger.home(&digest(2)),
-            Some(BlobPlace {
+            index.location(&digest(2)),
+            Some(BlobLocation {
                 unit: pack,
                 size: 7,
                 used: 1
             })
         );
-        assert_eq!(ledger.promise(2 * BLOCK), Err(Pinned(BLOCK)));
-        ledger.unpin(pin);
-        assert_eq!(ledger.promise(2 * BLOCK), Ok(vec![pack]));
-        assert!((1..=3).all(|number| !ledger.touch(&digest(number), 9)));
-        assert_eq!(ledger.len(), 0);
+        assert_eq!(index.reserve(2 * BLOCK), Err(Pinned(BLOCK)));
+        index.unpin(pin);
+        assert_eq!(index.reserve(2 * BLOCK), Ok(vec![pack]));
+        assert!((1..=3).all(|number| !index.touch(&digest(number), 9)));
+        assert_eq!(index.len(), 0);
     }
 
     #[test]
     fn what_cannot_be_promised_evicts_nothing() {
-        let mut ledger = ledger(2);
-        add(&mut ledger, 1, 1);
-        assert_eq!(ledger.promise(u64::MAX), Err(Pinned(0)));
-        assert_eq!(ledger.promise(3 * BLOCK), Err(Pinned(0)));
-        assert_eq!(ledger.len(), 1);
+        let mut index = index(2);
+        add(&mut index, 1, 1);
+        assert_eq!(index.reserve(u64::MAX), Err(Pinned(0)));
+        assert_eq!(index.reserve(3 * BLOCK), Err(Pinned(0)));
+        assert_eq!(index.len(), 1);
     }
 
     #[test]
     fn only_what_was_used_is_written_back_and_once() {
-        let mut ledger = ledger(2);
-        add(&mut ledger, 1, 1);
-        add(&mut ledger, 2, 2);
-        ledger.touch(&digest(2), 5);
-        assert_eq!(ledger.take_touched(), [(blob(2), 5)]);
-        assert_eq!(ledger.take_touched(), []);
-        assert!(!ledger.touch(&digest(3), 5));
+        let mut index = index(2);
+        add(&mut index, 1, 1);
+        add(&mut index, 2, 2);
+        index.touch(&digest(2), 5);
+        assert_eq!(index.take_touched(), [(blob(2), 5)]);
+        assert_eq!(index.take_touched(), []);
+        assert!(!index.touch(&digest(3), 5));
     }
 
     #[derive(Clone, Debug)]
@@ -474,97 +479,97 @@ mod tests {
     proptest! {
         #[test]
         fn the_accounts_always_add_up(steps in proptest::collection::vec(step(), 0..80)) {
-            let mut ledger = ledger(8);
-            let mut promised = Vec::new();
+            let mut index = index(8);
+            let mut reserved = Vec::new();
             let mut pins: Vec<(PinId, Vec<u8>)> = Vec::new();
             for (now, step) in steps.into_iter().enumerate() {
                 let now = now as i64;
-                let before = ledger.held.clone();
+                let before = index.held.clone();
                 let is_pinned = |held: &HeldUnit| held.blobs.iter().any(|digest| {
                     pins.iter().any(|(_, list)| list.contains(&digest.0[0]))
                 });
                 match step {
                     Step::Promise(size) => {
-                        if let Ok(evicted) = ledger.promise(size) {
-                            promised.push(size);
-                            prop_assert!(ledger.used() <= 8 * BLOCK);
+                        if let Ok(evicted) = index.reserve(size) {
+                            reserved.push(size);
+                            prop_assert!(index.used() <= 8 * BLOCK);
                             for unit in &evicted {
                                 prop_assert!(!is_pinned(&before[unit]));
                                 // No unit that stays and could have been evicted was used earlier.
                                 let used = before[unit].used;
-                                prop_assert!(ledger.evictable.iter().all(|(other, _)| *other >= used));
+                                prop_assert!(index.evictable.iter().all(|(other, _)| *other >= used));
                             }
                         }
                     }
-                    Step::Arrive(number, blobs) => if let Some(size) = promised.pop() {
-                        ledger.release(size);
-                        let homes = ledger.homes.clone();
-                        let new = ledger.insert(unit(number), size, blobs.iter().map(|blob| (digest(*blob), 1)), now);
-                        let any = blobs.iter().any(|blob| !homes.contains_key(&digest(*blob)));
+                    Step::Arrive(number, blobs) => if let Some(size) = reserved.pop() {
+                        index.release(size);
+                        let locations = index.locations.clone();
+                        let new = index.insert(unit(number), size, blobs.iter().map(|blob| (digest(*blob), 1)), now);
+                        let any = blobs.iter().any(|blob| !locations.contains_key(&digest(*blob)));
                         prop_assert_eq!(new, before.contains_key(&unit(number)) || any);
                     },
                     Step::Touch(number) => {
-                        let here = ledger.homes.contains_key(&digest(number));
-                        prop_assert_eq!(ledger.touch(&digest(number), now), here);
+                        let here = index.locations.contains_key(&digest(number));
+                        prop_assert_eq!(index.touch(&digest(number), now), here);
                     }
-                    Step::Pin(list) => pins.push((ledger.pin(list.iter().copied().map(digest)), list)),
-                    Step::Unpin(at) => if at < pins.len() { ledger.unpin(pins.remove(at).0) },
-                    Step::Remove(number) => ledger.remove(unit(number)),
+                    Step::Pin(list) => pins.push((index.pin(list.iter().copied().map(digest)), list)),
+                    Step::Unpin(at) => if at < pins.len() { index.unpin(pins.remove(at).0) },
+                    Step::Remove(number) => index.remove(unit(number)),
                 }
                 let is_pinned = |held: &HeldUnit| held.blobs.iter().any(|digest| {
                     pins.iter().any(|(_, list)| list.contains(&digest.0[0]))
                 });
-                let taken: u64 = ledger.held.values().map(|held| room(held.size)).sum();
-                prop_assert_eq!(ledger.taken, taken);
-                prop_assert_eq!(ledger.promised, promised.iter().map(|size| room(*size)).sum::<u64>());
-                let evictable: BTreeSet<_> = ledger.held.iter()
+                let taken: u64 = index.held.values().map(|held| room(held.size)).sum();
+                prop_assert_eq!(index.taken, taken);
+                prop_assert_eq!(index.reserved, reserved.iter().map(|size| room(*size)).sum::<u64>());
+                let evictable: BTreeSet<_> = index.held.iter()
                     .filter(|(_, held)| !is_pinned(held))
                     .map(|(unit, held)| (held.used, *unit)).collect();
-                prop_assert_eq!(&ledger.evictable, &evictable);
-                let evictable_room: u64 = evictable.iter().map(|(_, unit)| room(ledger.held[unit].size)).sum();
-                prop_assert_eq!(ledger.evictable_room, evictable_room);
-                let homes: BTreeMap<_, _> = ledger.held.iter()
+                prop_assert_eq!(&index.evictable, &evictable);
+                let evictable_room: u64 = evictable.iter().map(|(_, unit)| room(index.held[unit].size)).sum();
+                prop_assert_eq!(index.evictable_room, evictable_room);
+                let locations: BTreeMap<_, _> = index.held.iter()
                     .flat_map(|(unit, held)| held.blobs.iter().map(|digest| (*digest, *unit))).collect();
-                prop_assert_eq!(BTreeMap::from_iter(ledger.homes.iter().map(|(digest, home)| (*digest, home.unit))), homes);
+                prop_assert_eq!(BTreeMap::from_iter(index.locations.iter().map(|(digest, location)| (*digest, location.unit))), locations);
             }
         }
     }
 
     #[test]
     fn a_pack_is_split_if_half_of_it_is_stale_and_nothing_is_pinned() {
-        let mut ledger = BlobLedger::new(u64::MAX);
-        ledger.insert(
+        let mut index = BlobIndex::new(u64::MAX);
+        index.insert(
             Unit::Pack(digest(0)),
             1,
             (1..=3).map(|number| (digest(number), 100)),
             0,
         );
-        ledger.touch(&digest(1), DAY - 1);
+        index.touch(&digest(1), DAY - 1);
         assert_eq!(
-            plan_compaction(&ledger).count(),
+            plan_compaction(&index).count(),
             0,
             "all were used on one day"
         );
-        ledger.touch(&digest(1), DAY);
-        let pin = ledger.pin([digest(1)]);
-        assert_eq!(plan_compaction(&ledger).count(), 0);
-        ledger.unpin(pin);
-        assert_eq!(plan_compaction(&ledger).collect::<Vec<_>>(), [[digest(0)]]);
-        ledger.touch(&digest(2), DAY);
-        assert_eq!(plan_compaction(&ledger).count(), 0, "most of it is in use");
+        index.touch(&digest(1), DAY);
+        let pin = index.pin([digest(1)]);
+        assert_eq!(plan_compaction(&index).count(), 0);
+        index.unpin(pin);
+        assert_eq!(plan_compaction(&index).collect::<Vec<_>>(), [[digest(0)]]);
+        index.touch(&digest(2), DAY);
+        assert_eq!(plan_compaction(&index).count(), 0, "most of it is in use");
     }
 
     #[test]
     fn only_small_packs_of_one_day_are_merged() {
-        let mut ledger = BlobLedger::new(u64::MAX);
+        let mut index = BlobIndex::new(u64::MAX);
         let mut add = |number, size, used| {
-            ledger.insert(
+            index.insert(
                 Unit::Pack(digest(number)),
                 1,
                 [(digest(number), size)],
                 used,
             );
-            plan_compaction(&ledger).collect::<Vec<_>>()
+            plan_compaction(&index).collect::<Vec<_>>()
         };
         assert!((0..15).all(|number| add(number, 1, 0).is_empty()));
         assert!(add(98, MAX_SMALL_PACK, 0).is_empty() && add(99, 1, DAY).is_empty());

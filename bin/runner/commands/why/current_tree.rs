@@ -1,35 +1,37 @@
-//! Opens the current tree with the options of a run.
+//! Opens the current checkout with the options of a recorded run.
 //!
-//! Opening a suite may run a command that lists its tests, and options choose that command. So of a record that this
-//! user's runner did not write here, only [harmless](HARMLESS) options count. The others count only while no
-//! command runs: a test may have written to the record, and a question should not start yesterday's program.
+//! Opening a suite may run a command that lists its tests, and options determine that command. So
+//! for a record that was imported or written by someone else, only its [harmless](HARMLESS) options
+//! are applied. Even for a local record, the other options are only applied with listing commands
+//! disabled: a test may have tampered with the record, and a query should not launch a program from
+//! an old run.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 
-use flotilla_options::{keys, words_of};
+use flotilla_options::{args_for_option, keys};
 use flotilla_report::format::command_line;
 use flotilla_report::record::{OptionValues, RunReader};
 use flotilla_report::why::TreeAnswer;
 use flotilla_report::why::finding::AskedTest;
 use flotilla_run::plan::{PrintedNames, TreeSetup};
 use flotilla_run::request::{Environment, Selection};
-use flotilla_run::tree::left_out;
+use flotilla_run::tree::omitted;
 use flotilla_run::{Intent, PlanError, Request};
-use flotilla_suites::{NodeOptions, Options, Products, Test262Options, V8Options, Wanted};
+use flotilla_suites::{NameSelection, NodeOptions, Options, Products, Test262Options, V8Options};
 use serde_json::Value;
 
 use crate::runner::args::Args;
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::{Mode, resolve};
 
-/// The recorded options that choose variants or say where the build is, but change no outcome.
-const CHOOSING: [&str; 4] = ["variants", "outdir", "arch", "mode"];
+/// The recorded options that select variants or locate the build, but do not affect outcomes.
+const NON_OUTCOME_OPTIONS: [&str; 4] = ["variants", "outdir", "arch", "mode"];
 
-/// The recorded options that name no program, no file and no argument of a program, besides the switches and numbers of
-/// the kinds of suites.
+/// The recorded options that specify no program, file or program argument. Boolean and numeric
+/// options of the suite kinds are harmless too.
 const HARMLESS: [&str; 14] = [
     "no-config",
     "build-type",
@@ -47,21 +49,21 @@ const HARMLESS: [&str; 14] = [
     "framework",
 ];
 
-/// The tree, opened for the tests that a text selects.
-pub struct TodaysTree {
+/// The current checkout, opened for the tests that a selector matches.
+pub struct CurrentTree {
     products: Products,
     options: Options,
-    /// The options of the run that it was opened with.
-    taken: Vec<OsString>,
-    /// The options that it was opened without.
+    /// The recorded options that were applied.
+    applied: Vec<OsString>,
+    /// The recorded options that were not applied.
     dropped: Vec<OsString>,
 }
 
-impl TodaysTree {
-    /// Opens the tree with the `given` options, and as many further ones of the run as it can be opened with.
+impl CurrentTree {
+    /// Opens the tree with the `given` options, plus as many of the run's options as possible.
     ///
     /// # Errors
-    /// The tree cannot be opened even without any of the run's.
+    /// Fails if the tree cannot be opened even without the run's options.
     pub fn open(
         given: &Args,
         environment: &Environment,
@@ -69,26 +71,27 @@ impl TodaysTree {
         text: &str,
     ) -> Result<Self, CommandError> {
         let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
-        let attempt = |is_taken: &dyn Fn((&String, &Value)) -> bool| -> Result<Self, CommandError> {
-            let (taken, dropped): (OptionValues, _) = recorded
-                .clone()
-                .into_iter()
-                .partition(|(name, value)| is_taken((name, value)));
-            let args = given.with_recorded(&taken).map_err(io::Error::from)?;
-            // Looking for the records has printed the notes about the settings.
-            let request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
-            let may_run_commands = taken.iter().all(is_harmless);
-            let (products, options) = open(&request, text, may_run_commands)?;
-            Ok(Self {
-                products,
-                options,
-                taken: words(&taken),
-                dropped: words(&dropped),
-            })
-        };
+        let attempt =
+            |is_applied: &dyn Fn((&String, &Value)) -> bool| -> Result<Self, CommandError> {
+                let (applied, dropped): (OptionValues, _) = recorded
+                    .clone()
+                    .into_iter()
+                    .partition(|(name, value)| is_applied((name, value)));
+                let args = given.with_recorded(&applied).map_err(io::Error::from)?;
+                // The notes about the settings were already printed while locating the records.
+                let request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
+                let may_run_commands = applied.iter().all(is_harmless);
+                let (products, options) = open(&request, text, may_run_commands)?;
+                Ok(Self {
+                    products,
+                    options,
+                    applied: words(&applied),
+                    dropped: words(&dropped),
+                })
+            };
 
-        // The first attempt takes all options of the run. If that is not safe, or the tree cannot be opened so (the engine
-        // may be gone), the second takes the harmless ones, and the last none.
+        // First try all of the run's options. If that is unsafe or fails (the engine may be gone),
+        // try only the harmless ones, and finally none.
         if run.is_some_and(RunReader::is_own)
             && !recorded.iter().all(is_harmless)
             && let Ok(tree) = attempt(&|_| true)
@@ -103,7 +106,7 @@ impl TodaysTree {
         attempt(&|_| false)
     }
 
-    /// Returns the full names of the tests that the text selects.
+    /// Returns the full names of the selected tests.
     pub fn names(&self) -> Vec<String> {
         let names: BTreeSet<String> = self
             .products
@@ -118,7 +121,8 @@ impl TodaysTree {
         self.products.warnings()
     }
 
-    /// Whether TESTS that were typed in the directory `here` select a test; `None` if there are none, or they are invalid.
+    /// Whether TESTS, as typed in the directory `here`, select a test; `None` if they are empty or
+    /// invalid.
     pub fn selects(&self, typed: &[String], here: PathBuf, path: &str) -> Option<bool> {
         if typed.is_empty() {
             return None;
@@ -129,19 +133,20 @@ impl TodaysTree {
             here: Some(here),
             ..self.options.clone()
         };
-        Some(Wanted::read(&options).ok()?.takes(path, |_| ()))
+        Some(NameSelection::read(&options).ok()?.matches(path, |_| ()))
     }
 
-    /// Returns the message for a text that selects nothing, if the tree has a similar name.
-    pub fn misspelt(&self) -> Option<String> {
+    /// Returns the error message for a selector that matches nothing, if the tree contains a
+    /// similar name.
+    pub fn misspelling_message(&self) -> Option<String> {
         self.products
             .unmatched()
             .iter()
             .rfind(|one| one.nearest.is_some())
-            .map(left_out::no_test)
+            .map(omitted::no_match_message)
     }
 
-    /// Returns what the tree says about a test, for each build that has it.
+    /// Returns the tree's information about a test, for each build that contains it.
     pub fn answers(&self, asked: &AskedTest) -> Vec<TreeAnswer> {
         let text = |words: &[OsString]| (!words.is_empty()).then(|| command_line(words));
         let answers = self.products.trees().filter_map(|tree| {
@@ -152,32 +157,33 @@ impl TodaysTree {
             Some(TreeAnswer {
                 test: asked.narrow(tree.provenance(&asked.path)?)?,
                 build: product.unwrap_or_default() + &description.engine,
-                options_of_run: text(&self.taken),
-                options_left_out: text(&self.dropped),
+                options_of_run: text(&self.applied),
+                omitted_options: text(&self.dropped),
             })
         });
         answers.collect()
     }
 }
 
-/// Returns the options of a run that can change an outcome, each with its value.
+/// Returns a run's options that can affect an outcome, with their values.
 pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
     let mut options = BTreeSet::new();
     for (name, value) in recorded_options(run) {
-        if !CHOOSING.contains(&name.as_str()) {
-            options.insert(command_line(words_of(&name, &value, None)));
+        if !NON_OUTCOME_OPTIONS.contains(&name.as_str()) {
+            options.insert(command_line(args_for_option(&name, &value, None)));
         }
     }
     options
 }
 
-/// Returns the options of a run that shape its tests.
+/// Returns the options that determine a run's tests.
 fn recorded_options(run: &RunReader) -> OptionValues {
     let request = &run.info().request;
     [&request.subject, &request.selection, &request.invocation]
         .into_iter()
         .flat_map(Clone::clone)
-        // Whether this process is inside the sandbox was decided before any record was read.
+        // Ignore `sandbox`: whether this process is sandboxed was decided before any record was
+        // read.
         .filter(|(name, _)| name != "sandbox")
         .collect()
 }
@@ -195,11 +201,11 @@ fn is_harmless((name, value): (&String, &Value)) -> bool {
 fn words(options: &OptionValues) -> Vec<OsString> {
     options
         .iter()
-        .flat_map(|(name, value)| words_of(name, value, None))
+        .flat_map(|(name, value)| args_for_option(name, value, None))
         .collect()
 }
 
-/// Opens the tree for the tests that a text selects, whichever tests the request would select.
+/// Opens the tree for the tests that `text` selects, ignoring the request's selection.
 fn open(
     request: &Request,
     text: &str,
@@ -208,7 +214,7 @@ fn open(
     // As for --list, no engine is needed.
     let mut setup = TreeSetup::for_tests(request, Intent::List)?;
     setup.options.tests = PrintedNames::selectors(&[text.to_owned()]);
-    setup.options.may_be_part = true;
+    setup.options.allow_substring = true;
     if !may_run_commands {
         setup.options.listings.runner = None;
     }

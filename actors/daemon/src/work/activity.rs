@@ -1,4 +1,4 @@
-//! Adds up what the jobs of clients and this machine's own runs do. No clock or actor.
+//! Aggregates the activity of clients' jobs and of local runs. Pure: no clock or actors.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -6,15 +6,15 @@ use std::time::Instant;
 use flotilla_messages::port::activity::{Activity, JobActivity, RunProgress, StoreSize, TestTally};
 use flotilla_net::link::LinkId;
 
-/// The number of readings over which the rate is taken.
+/// The number of readings over which the test rate is averaged.
 const RATE_READINGS: usize = 5;
 
-/// The source of this machine's [`Activity`].
+/// Tracks this machine's [`Activity`].
 #[derive(Debug, Default)]
-pub struct Logbook {
+pub struct ActivityTracker {
     jobs: BTreeMap<LinkId, JobActivity>,
     runs: BTreeMap<LinkId, RunProgress>,
-    /// The tests of jobs and runs that have ended.
+    /// The test counts of finished jobs and runs.
     past: TestTally,
     store: Option<StoreSize>,
     /// The number of tests that had run at each of the last readings.
@@ -22,19 +22,19 @@ pub struct Logbook {
     last: Activity,
 }
 
-impl Logbook {
-    /// Notes the state of a job.
+impl ActivityTracker {
+    /// Records the state of a job.
     pub fn job(&mut self, link: LinkId, job: JobActivity) {
         self.jobs.insert(link, job);
     }
 
-    /// Notes the end of a job, with its final numbers.
+    /// Records the end of a job, with its final test counts.
     pub fn job_ended(&mut self, link: LinkId, tests: TestTally) {
         self.jobs.remove(&link);
         self.add_past(tests);
     }
 
-    /// Notes the progress of an own run; `None` at its end.
+    /// Records the progress of a local run; `None` when it has finished.
     pub fn run(&mut self, link: LinkId, progress: Option<RunProgress>) {
         if let Some(progress) = progress {
             self.runs.insert(link, progress);
@@ -43,7 +43,7 @@ impl Logbook {
         }
     }
 
-    /// Notes the size of the store.
+    /// Records the size of the store.
     pub fn store(&mut self, size: Option<StoreSize>) {
         self.store = size;
     }
@@ -56,7 +56,8 @@ impl Logbook {
         });
     }
 
-    /// Takes a reading, while this many clients wait. Returns the activity if it has changed since the last one.
+    /// Takes a reading, given the number of `waiting` clients. Returns the activity if it has
+    /// changed since the last reading.
     pub fn read(&mut self, now: Instant, waiting: usize) -> Option<Activity> {
         let current = self
             .jobs
@@ -93,35 +94,35 @@ mod tests {
 
     #[test]
     fn totals_outlast_their_runs_and_an_idle_machine_has_no_news() {
-        let mut logbook = Logbook::default();
+        let mut tracker = ActivityTracker::default();
         let start = Instant::now();
         let link = LinkId::Accepted(1);
         let at = |second| start + Duration::from_secs(second);
-        assert_eq!(logbook.read(at(0), 0), None);
+        assert_eq!(tracker.read(at(0), 0), None);
         let here = TestTally {
             queued: 0,
             running: 2,
             ran: 10,
             unexpected: 1,
         };
-        logbook.run(
+        tracker.run(
             link,
             Some(RunProgress {
                 here,
                 ..RunProgress::default()
             }),
         );
-        let busy = logbook.read(at(1), 0).unwrap();
+        let busy = tracker.read(at(1), 0).unwrap();
         assert_eq!((busy.tests, busy.per_minute, busy.own_runs), (here, 600, 1));
-        logbook.job_ended(link, here);
-        logbook.run(link, None);
+        tracker.job_ended(link, here);
+        tracker.run(link, None);
         let tests = TestTally {
             ran: 20,
             unexpected: 2,
             ..TestTally::default()
         };
         let news: Vec<_> = (2..9)
-            .filter_map(|second| logbook.read(at(second), 0))
+            .filter_map(|second| tracker.read(at(second), 0))
             .collect();
         assert_eq!(
             news.last(),
@@ -130,6 +131,6 @@ mod tests {
                 ..Activity::default()
             })
         );
-        assert_eq!(logbook.read(at(9), 0), None);
+        assert_eq!(tracker.read(at(9), 0), None);
     }
 }

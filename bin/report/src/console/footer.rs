@@ -1,5 +1,5 @@
-//! The last lines of a run, the same in every style: the tests that failed, were flaky or have no verdict, where tests
-//! ran, and the counts.
+//! The footer of a run, printed in every style: failed, flaky and unfinished tests, where tests
+//! ran, and the summary line.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,49 +20,50 @@ use crate::text::format::{bytes, clause, counted};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
-/// Maximum number of tests that are named in each list but that of failures.
+/// The maximum number of tests in each list, except the list of failures.
 const MAX_NAMED: usize = 10;
 
-/// The most blocks that are still in sight when a short run ends.
+/// The number of blocks assumed to still be on screen when a short run finishes.
 const BLOCKS_IN_SIGHT: usize = 2;
-/// In a longer run, lines of progress may have pushed the blocks out of sight.
+/// In a run longer than this, progress lines may have scrolled the blocks off screen.
 const SHORT_RUN: Duration = Duration::from_secs(60);
 
 /// A reporter that prints the last lines of a run.
-pub struct Ending {
+pub struct Footer {
     console: Console,
     cases: Arc<dyn Cases>,
     /// The failed tests; `None` if failures are not listed.
     failed: Option<FailedTests>,
-    /// Whether it leaves out what blocks have said, and what is only of interest on request.
+    /// Whether to omit what the blocks already showed, and details that are only shown on request.
     is_brief: bool,
-    /// Whether the failures have gone to a list of known ones.
+    /// Whether the failures were written to a list of known failures.
     writes_list: bool,
-    /// Whether the run has accepted the outputs of its failures.
+    /// Whether the run updates the expected output of failing tests.
     updates_expected: bool,
-    /// The command that updates the list of known failures; empty if there is none.
+    /// The command that updates the list of known failures; empty if the run has no such list.
     update_command: String,
-    /// The number of tests whose only unexpected result is that a known failure passes.
+    /// The number of known failures that now pass and have no other unexpected result.
     fixed: u64,
-    /// How to run the failed tests again, if that is known.
+    /// How to rerun the failed tests, if known.
     rerun: Option<Rerun>,
     skips: Skips,
-    /// The lines of the first tests that left processes behind.
+    /// One line per test that leaked processes, up to [`MAX_NAMED`].
     leaks: Vec<String>,
-    /// The lines of the first tests that rest on changed files.
+    /// One line per test whose files changed during the run, up to [`MAX_NAMED`].
     changed: Vec<String>,
-    /// The number of further such tests.
+    /// The number of tests with changed files that did not fit in `changed`.
     more_changed: u64,
-    /// The number of failures for each result of comparing them with the baseline.
-    compared: BTreeMap<Comparison, u64>,
-    /// The word that selected the tests, if it is only a part of their names.
+    /// The number of failures, by the result of comparing them with the baseline.
+    baseline_counts: BTreeMap<Comparison, u64>,
+    /// The argument that selected the tests, if it was matched as a substring of their names.
     name_part: Option<String>,
     subtests: SubtestCounts,
 }
 
-impl Ending {
-    /// Creates a reporter that writes to `console`. `cases` names the tests without a verdict. One that `is_brief` follows
-    /// one of our own styles. `rerun` tells how to run the failed tests again.
+impl Footer {
+    /// Creates a reporter that writes to `console`. `cases` provides the names of tests without a
+    /// verdict. Set `is_brief` for Flotilla's native styles. `rerun` describes how to rerun the
+    /// failed tests.
     pub fn new(
         console: Console,
         cases: Arc<dyn Cases>,
@@ -70,7 +71,7 @@ impl Ending {
         is_brief: bool,
         rerun: Option<Rerun>,
     ) -> Self {
-        // The failures of repeated tests are summed up by another reporter.
+        // A different reporter summarises the failures of repeated tests.
         let failed = (!context.reported.is_repeated()).then(FailedTests::default);
         Self {
             console,
@@ -86,7 +87,7 @@ impl Ending {
             leaks: Vec::new(),
             changed: Vec::new(),
             more_changed: 0,
-            compared: BTreeMap::new(),
+            baseline_counts: BTreeMap::new(),
             name_part: None,
             subtests: SubtestCounts::default(),
         }
@@ -113,9 +114,9 @@ impl Ending {
         if let more @ 1.. = self.more_changed {
             lines.push(format!("  ... and {more} more with changed files"));
         }
-        if !self.compared.is_empty() {
+        if !self.baseline_counts.is_empty() {
             let counts = self
-                .compared
+                .baseline_counts
                 .iter()
                 .map(|(comparison, count)| format!("{count} {comparison}"));
             lines.push(format!(
@@ -128,15 +129,15 @@ impl Ending {
         lines.extend(
             end.omissions
                 .iter()
-                .map(|omission| format!("Left out: {}", on_one_line(&omission.reason))),
+                .map(|omission| format!("Excluded: {}", on_one_line(&omission.reason))),
         );
         lines.extend(notes(&end.summary));
-        // Commands are never broken, so that they can be copied.
+        // Wrap only these lines: commands must stay whole so that they can be copied.
         for line in &mut lines[first_sentence..] {
             *line = self.console.fitted(4, line);
         }
-        lines.extend(self.again(end));
-        lines.extend(self.update(end));
+        lines.extend(self.rerun_hints(end));
+        lines.extend(self.update_hint(end));
         lines.extend(
             self.subtests
                 .line()
@@ -147,7 +148,7 @@ impl Ending {
         }
         let conclusion = end.conclusion();
         let mut last = summary_line(&end.summary);
-        // The counts alone would look like those of a run that passed.
+        // The counts alone would look like those of a run that passed, so append the conclusion.
         if !conclusion.is_passed()
             && counts.unexpected == 0
             && end.summary.stopped.is_none()
@@ -172,25 +173,26 @@ impl Ending {
         }
     }
 
-    /// Returns how to update the list after known failures were fixed.
-    fn update(&self, end: &RunEnd) -> Option<String> {
+    /// Returns a hint on updating the list after known failures were fixed.
+    fn update_hint(&self, end: &RunEnd) -> Option<String> {
         if self.fixed == 0 || self.writes_list || self.update_command.is_empty() {
             return None;
         }
         let fixed = format!("Fixed {}.", counted(self.fixed, "known failure"));
-        // The command would record the new failures as known ones.
+        // Omit the command, which would also record the new failures as known.
         if end.summary.counts.unexpected > self.fixed {
             return Some(fixed);
         }
         Some(format!("{fixed} Update the list: {}", self.update_command))
     }
 
-    /// Returns the causes of many failures, or a line for each of a few, unless their blocks are still in sight.
+    /// Groups many failures by cause, or lists a few individually unless their blocks are still on
+    /// screen.
     fn failures(&self, end: &RunEnd) -> Vec<String> {
         let Some(failed) = &self.failed else {
             return Vec::new();
         };
-        // The list of the updated files has named them all.
+        // The list of updated files already covers all failures, so don't repeat them.
         if end.is_accepted && self.updates_expected {
             return Vec::new();
         }
@@ -213,8 +215,8 @@ impl Ending {
         lines
     }
 
-    /// Returns how to see all failed tests, if there are many, and how to run them again.
-    fn again(&self, end: &RunEnd) -> Vec<String> {
+    /// Returns hints on viewing all failures, if there are many, and on rerunning them.
+    fn rerun_hints(&self, end: &RunEnd) -> Vec<String> {
         if self.writes_list || self.updates_expected {
             return Vec::new();
         }
@@ -225,7 +227,7 @@ impl Ending {
         if failed.are_many() {
             lines.push(
                 match self.rerun.as_ref().and_then(|rerun| rerun.page.as_ref()) {
-                    Some(page) => format!("See all in the browser: {page}"),
+                    Some(page) => format!("View all failures: {page}"),
                     None => "--html=FILE writes a page with all failures.".into(),
                 },
             );
@@ -249,7 +251,7 @@ impl Ending {
         lines
     }
 
-    /// Returns the first tests without a verdict, below a heading with the reason.
+    /// Lists the first tests without a verdict, under a heading that gives the reason.
     fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
         let reason = match end.summary.stopped {
             Some(reason) if !end.not_run.is_empty() => reason,
@@ -260,11 +262,11 @@ impl Ending {
         } else {
             &format!("{} tests have", end.not_run.len())
         };
-        // The user has chosen the moment, so the names would be those of arbitrary tests.
+        // The user interrupted the run, so the remaining tests are arbitrary and not worth listing.
         if reason == StopReason::Interrupted && end.infra_errors.is_empty() {
-            return vec![format!("{tests} no verdict ({reason}).")];
+            return vec![format!("{tests} no result ({reason}).")];
         }
-        let mut lines = vec![format!("{tests} no verdict ({reason}):")];
+        let mut lines = vec![format!("{tests} no result ({reason}):")];
         let others = end
             .not_run
             .iter()
@@ -286,14 +288,14 @@ impl Ending {
     }
 }
 
-impl Reporter for Ending {
+impl Reporter for Footer {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
             self.subtests.note(report);
             self.fixed += u64::from(is_fixed(report));
             if let Some(comparison) = report.comparison() {
-                *self.compared.entry(comparison).or_default() += 1;
+                *self.baseline_counts.entry(comparison).or_default() += 1;
             }
             if let Some(note) = report.changed_note() {
                 if self.changed.len() < MAX_NAMED {
@@ -319,7 +321,7 @@ impl Reporter for Ending {
     }
 }
 
-/// Whether all that is unexpected about a test is that it, or some of its subtests, passed.
+/// Whether a test's only unexpected result is that it, or some of its subtests, passed.
 fn is_fixed(report: &TestReport) -> bool {
     let subtests = unexpected_subtests(report);
     let has_passed = |subtest: &UnexpectedSubtest<'_>| subtest.status == Some(SubtestStatus::Pass);
@@ -359,7 +361,7 @@ fn notes(summary: &Summary) -> Vec<String> {
         && !summary.timeout_fails
     {
         notes.push(
-            "Tests cut off by --total-timeout-sec do not count as failures in V8's trees, or once \
+            "Tests cut off by --total-timeout-sec do not count as failures in V8 checkouts, or once \
              --until-fail has run every test."
                 .into(),
         );
@@ -368,13 +370,14 @@ fn notes(summary: &Summary) -> Vec<String> {
         let doubtful = counts.doubtful;
         let are = if counts.doubtful == 1 { "is" } else { "are" };
         notes.push(format!(
-            "{doubtful} of the unexpected outcomes {are} doubtful: a rule that was not understood may apply."
+            "{doubtful} of the unexpected outcomes {are} doubtful: an unrecognised rule may apply."
         ));
     }
     notes
 }
 
-/// Formats a flaky test for the list at a run's end: `  mjsunit/a (default): flaky: FAIL, then PASS`.
+/// Formats a flaky test for the list at a run's end:
+/// `  mjsunit/a (default): flaky: FAIL, then PASS`.
 fn flaky_line(test: &FlakyTest) -> String {
     let attempts = test
         .attempts
@@ -383,11 +386,11 @@ fn flaky_line(test: &FlakyTest) -> String {
     format!("  {}: flaky: {}", test.name, joined(attempts))
 }
 
-/// More peers than this with the same fate share a line.
+/// If more peers than this have the same status, they share a line.
 const MAX_SINGLE_PEERS: usize = 3;
 
-/// Formats `12 tests ran on this machine, 30 on 10.0.0.7 (4.0 MB sent).`, and a line for each peer that was not used,
-/// or not to the end. `None` if no peer was dialled.
+/// Formats `12 tests ran on this machine, 30 on 10.0.0.7 (4.0 MB sent).`, plus a line for each peer
+/// that was unused or dropped out. Returns `None` if no peer was contacted.
 pub fn places(end: &RunEnd) -> Option<String> {
     let anywhere = |peer: &PeerShare| peer.tests > 0 || peer.sent.is_some();
     if !end.peers.values().any(|peer| peer.asked || anywhere(peer)) {
@@ -405,9 +408,9 @@ pub fn places(end: &RunEnd) -> Option<String> {
         text.push_str(&format!(", {} on {name}{sent}", peer.tests));
     }
     text.push('.');
-    let fate = |peer: &PeerShare| match (
+    let status = |peer: &PeerShare| match (
         anywhere(peer),
-        peer.out.as_deref().map(|it| it.trim_end_matches('.')),
+        peer.out.as_deref().map(|out| out.trim_end_matches('.')),
     ) {
         (false, reason) => Some(format!(
             "not used: {}",
@@ -415,7 +418,7 @@ pub fn places(end: &RunEnd) -> Option<String> {
         )),
         (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
     };
-    // The error that ends the run has said it.
+    // Skip peers that the run's fatal error already mentions.
     let is_cause = |peer: &PeerShare| {
         end.cause
             .as_ref()
@@ -423,23 +426,23 @@ pub fn places(end: &RunEnd) -> Option<String> {
             .is_some_and(|(cause, out)| cause.contains(out))
     };
     let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
-    let fates: Vec<_> = others
-        .filter_map(|(name, peer)| Some((name, fate(peer)?)))
+    let statuses: Vec<_> = others
+        .filter_map(|(name, peer)| Some((name, status(peer)?)))
         .collect();
     let mut counts = BTreeMap::<&str, usize>::new();
-    for (_, fate) in fates.iter() {
-        *counts.entry(fate).or_default() += 1;
+    for (_, status) in statuses.iter() {
+        *counts.entry(status).or_default() += 1;
     }
-    for (name, fate) in &fates {
-        let stop = if fate.ends_with('?') { "" } else { "." };
-        match counts.get(fate.as_str()).copied() {
-            Some(..=MAX_SINGLE_PEERS) => text.push_str(&format!("\n{name} was {fate}{stop}")),
+    for (name, status) in &statuses {
+        let stop = if status.ends_with('?') { "" } else { "." };
+        match counts.get(status.as_str()).copied() {
+            Some(..=MAX_SINGLE_PEERS) => text.push_str(&format!("\n{name} was {status}{stop}")),
             Some(count) => {
                 text.push_str(&format!(
-                    "\n{name} and {} others were {fate}{stop}",
+                    "\n{name} and {} others were {status}{stop}",
                     count - 1
                 ));
-                counts.remove(fate.as_str());
+                counts.remove(status.as_str());
             }
             None => {}
         }
@@ -448,12 +451,12 @@ pub fn places(end: &RunEnd) -> Option<String> {
 }
 
 /// Maximum number of reasons that are listed.
-const REASONS: usize = 10;
+const MAX_SKIP_REASONS: usize = 10;
 
 /// The tests that skipped themselves.
 #[derive(Clone, Debug, Default)]
 struct Skips {
-    /// The number of tests for each reason, and the first of them.
+    /// For each reason, the number of skipped tests and the name of the first.
     by_reason: BTreeMap<String, (u64, TestName)>,
 }
 
@@ -470,19 +473,20 @@ impl Skips {
         *count += 1;
     }
 
-    /// Returns one line for each reason, the most frequent first: `  own/a (default): skipped: needs root`.
+    /// Returns one line for each reason, the most frequent first:
+    /// `  own/a (default): skipped: needs root`.
     pub fn lines(&self) -> Vec<String> {
         let mut all: Vec<_> = self.by_reason.iter().collect();
         all.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
         let mut lines = Vec::new();
-        for (reason, (count, first)) in all.iter().take(REASONS) {
+        for (reason, (count, first)) in all.iter().take(MAX_SKIP_REASONS) {
             lines.push(match count {
                 1 => format!("  {first}: skipped: {reason}"),
                 many => format!("  {first} and {} more: skipped: {reason}", many - 1),
             });
         }
-        if let more @ 1.. = all.len().saturating_sub(REASONS) {
-            lines.push(format!("  ... and tests with {more} more reasons"));
+        if let more @ 1.. = all.len().saturating_sub(MAX_SKIP_REASONS) {
+            lines.push(format!("  ... and tests skipped for {more} other reasons"));
         }
         lines
     }
@@ -501,7 +505,7 @@ mod tests {
         Summary {
             counts: Counts {
                 expected: 163,
-                failed_as_expected: 3,
+                known_failures: 3,
                 ..Counts::default()
             },
             skipped: 9,
@@ -708,7 +712,7 @@ mod tests {
     }
 
     #[test]
-    fn many_peers_with_one_fate_share_a_line() {
+    fn many_peers_with_one_status_share_a_line() {
         let mut end = end();
         let share = PeerShare {
             asked: true,

@@ -1,4 +1,4 @@
-//! A test as the tree's own runner would run it.
+//! A test as the upstream runner would run it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,9 +11,10 @@ use serde_json::Value;
 use crate::expectations::Outcomes;
 use crate::kit::text_arg;
 
-/// A test as the tree's own runner would run it. The scripts `own_listing.py` print these.
+/// A test as the upstream runner would run it. Deserialized from the output of the `own_listing.py`
+/// scripts.
 #[derive(Clone, Debug, Deserialize)]
-pub struct OwnTest {
+pub struct UpstreamTest {
     /// The test's full name, such as `mjsunit/array-sort`.
     pub name: String,
     /// The variant; `default` for Node.
@@ -22,14 +23,15 @@ pub struct OwnTest {
     pub argv: Vec<String>,
     /// The variables that differ from the inherited ones; `None` for one that is removed.
     pub env: BTreeMap<String, Option<String>>,
-    /// Everything else that `runner verify` compares, by words for users: `time limit` in seconds, `expected outcomes` in
-    /// alphabetical order, and more.
+    /// Everything else that `runner verify` compares, keyed by user-facing names: `timeout` in
+    /// seconds, `expected outcomes` in alphabetical order, and others.
     pub facts: BTreeMap<String, Value>,
     /// The test's source, if it has one.
     pub file: Option<PathBuf>,
-    /// A name for the code that judges its output, unless the runner fails to make the judge.
+    /// An identifier for the code that judges the test's output, unless the runner failed to create
+    /// the judge.
     pub judge: Option<String>,
-    /// Node: the name of a function that has a say in the outcome, and is of no known version.
+    /// Node: the name of a function that affects the outcome and matches no known version.
     pub unknown_judging: Option<String>,
     /// test262: whether it runs in strict mode.
     #[serde(default)]
@@ -39,23 +41,23 @@ pub struct OwnTest {
     pub reverse: bool,
 }
 
-impl OwnTest {
-    /// Returns a fact that is a yes or a no, if the runner has stated it.
-    pub fn says(&self, fact: &str) -> Option<bool> {
+impl UpstreamTest {
+    /// Returns a boolean fact, if the runner reported it.
+    pub fn boolean(&self, fact: &str) -> Option<bool> {
         self.facts.get(fact)?.as_bool()
     }
 
-    /// Whether the runner has stated that this fact holds.
+    /// Whether the runner reported this fact as true.
     pub fn has(&self, fact: &str) -> bool {
-        self.says(fact) == Some(true)
+        self.boolean(fact) == Some(true)
     }
 
-    /// Returns a fact that is a text.
+    /// Returns a string fact.
     pub fn text(&self, fact: &str) -> Option<&str> {
         self.facts.get(fact)?.as_str()
     }
 
-    /// Returns the expected outcomes and the marks, as the words of a status file.
+    /// Returns the expected outcomes and the marks, as status file keywords.
     pub fn outcomes(&self) -> Outcomes {
         let expected = self
             .facts
@@ -71,17 +73,21 @@ impl OwnTest {
         outcomes
     }
 
-    /// Returns a case with this test's time limit, variables and expected file in place of its own.
+    /// Overrides the timeout, environment variables and expected file of `case` with those of this
+    /// test.
     pub fn applied_to(&self, mut case: TestCase, root: &Path) -> TestCase {
-        let seconds = self.facts.get("time limit").and_then(Value::as_f64);
+        let seconds = self.facts.get("timeout").and_then(Value::as_f64);
         if let Some(seconds) = seconds {
             case.timeout = Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX);
         }
         let supplied = case.process.as_ref().map(|process| &process.supplied);
         for (name, value) in &self.env {
             match value {
-                _ if supplied.is_some_and(|names| names.iter().any(|(own, _)| own == name)) => {}
-                Some(value) => drop(case.env.insert(name.clone(), value.clone())),
+                _ if supplied.is_some_and(|names| names.iter().any(|(other, _)| other == name)) => {
+                }
+                Some(value) => {
+                    case.env.insert(name.clone(), value.clone());
+                }
                 None => case.unset_env.push(name.clone()),
             }
         }
@@ -92,7 +98,8 @@ impl OwnTest {
     }
 }
 
-/// Returns a word of the runner's command as an argument that also holds on another machine, whose root is elsewhere.
+/// Converts an argument of the runner's command to one that also works on another machine with a
+/// different root.
 pub fn portable_arg(word: &str, root: &Path) -> Arg {
     if Path::new(word).is_absolute() {
         return Arg::below(root, word.as_ref());
@@ -100,7 +107,7 @@ pub fn portable_arg(word: &str, root: &Path) -> Arg {
     let Some((before, rest)) = word.split_once(&format!("{}/", root.display())) else {
         return text_arg(word);
     };
-    // Windows has no other machines, and its paths would be escaped twice.
+    // Windows runs never use other machines, and the path would be escaped twice.
     if System::HOST == System::Windows {
         return text_arg(word);
     }

@@ -1,5 +1,6 @@
-//! Reports which tests a run leaves out and why, so that nobody mistakes some of the tests for all of them. For suites whose
-//! data is not part of the tree, it says where to get that (`--download-data`).
+//! Reports which tests a run omits and why, so that nobody mistakes a partial run for a complete
+//! one. For suites whose data is not part of the tree, it also explains how to fetch the data
+//! (`--download-data`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -15,16 +16,17 @@ use flotilla_suites::{OnMissing, Products, Unmatched, default_test_root, guide};
 
 use crate::request::{Selection, Subject};
 
-/// Returns the lines of `--download-data`, which say how to fetch the data that suites lack.
+/// Returns the output of `--download-data`: instructions for fetching the missing data of each
+/// suite.
 pub fn how_to_fetch_data(root: &ReadRoot, subject: &Subject) -> Vec<String> {
-    let lacking = missing_data(root, &test_root(subject), |_| true);
-    if lacking.is_empty() {
-        return vec!["no suite lacks data".into()];
+    let without_data = missing_data(root, &test_root(subject), |_| true);
+    if without_data.is_empty() {
+        return vec!["no suite is missing data".into()];
     }
-    lacking.into_iter().map(|data| data.line).collect()
+    without_data.into_iter().map(|data| data.line).collect()
 }
 
-/// Returns the directory of suites.
+/// Returns the directory that contains the suites.
 pub fn test_root(subject: &Subject) -> PathBuf {
     let root = &subject.root;
     match (&subject.suites.test_root, &subject.suites.test262) {
@@ -34,27 +36,33 @@ pub fn test_root(subject: &Subject) -> PathBuf {
     }
 }
 
-/// The data that the selected suites lack.
-pub fn lacking_data(tree: &Products, root: &ReadRoot, subject: &Subject) -> Vec<Lacking> {
+/// Returns the selected suites whose data is missing.
+pub fn missing_data_of_selected(
+    tree: &Products,
+    root: &ReadRoot,
+    subject: &Subject,
+) -> Vec<MissingData> {
     missing_data(root, &test_root(subject), |suite| tree.may_lack_data(suite))
 }
 
-/// Warns of suites that lack data: they have fewer tests, or none. If the selectors are for any suite, one line names them.
-pub fn warn_of_lacking(lacking: &[Lacking], is_for_any: bool) {
-    if is_for_any && !lacking.is_empty() {
-        let suites: Vec<&str> = lacking.iter().map(|data| data.suite).collect();
+/// Warns about suites that have fewer tests, or none, because their data is missing. If the
+/// selectors match any suite (`is_for_any`), lists the suites on a single line.
+pub fn warn_of_missing_data(without_data: &[MissingData], is_for_any: bool) {
+    if is_for_any && !without_data.is_empty() {
+        let suites: Vec<&str> = without_data.iter().map(|data| data.suite).collect();
         let suites = suites.join(", ");
         notice!("runner: not searched, because their data is missing (--download-data): {suites}");
         return;
     }
-    for data in lacking {
+    for data in without_data {
         notice!("runner: warning: {}", data.line);
     }
 }
 
-/// Returns whether all selectors are for tests of any suite, such as `*array*` or a part of names. They find the tests that there
-/// are: suites whose programs are not built were not requested.
-pub fn are_for_any_suite(tree: &Products, selectors: &[String]) -> bool {
+/// Whether every selector can match tests in any suite, such as `*array*` or a substring of a name.
+/// Such selectors only ask for the tests that are available, so they do not request suites whose
+/// programs are not built.
+pub fn select_across_suites(tree: &Products, selectors: &[String]) -> bool {
     let is_for_any = |text: &String| {
         text.split('/')
             .next()
@@ -63,9 +71,9 @@ pub fn are_for_any_suite(tree: &Products, selectors: &[String]) -> bool {
     tree.name_part().is_some() || !selectors.is_empty() && selectors.iter().all(is_for_any)
 }
 
-/// Prints the `typed` options that no suite uses, the tree's warnings, and the programs that are not built. If the selectors
-/// are for any suite, one line names the suites.
-pub fn before_run(tree: &Products, selectors: &[String], typed: &[String]) {
+/// Prints the `typed` options that no suite uses, the tree's warnings, and the programs that are
+/// not built. If the selectors match any suite, lists the unbuilt suites on a single line.
+pub fn print_tree_notices(tree: &Products, selectors: &[String], typed: &[String]) {
     for warning in [tree.unused_options(typed), tree.warnings()].concat() {
         notice!("runner: warning: {warning}");
     }
@@ -73,7 +81,7 @@ pub fn before_run(tree: &Products, selectors: &[String], typed: &[String]) {
         notice!("runner: {reason}");
     }
     let missing = &tree.gaps().missing;
-    if are_for_any_suite(tree, selectors) && !missing.is_empty() {
+    if select_across_suites(tree, selectors) && !missing.is_empty() {
         let suites: BTreeSet<&str> = missing
             .iter()
             .map(|missing| missing.suite.as_str())
@@ -87,14 +95,14 @@ pub fn before_run(tree: &Products, selectors: &[String], typed: &[String]) {
     }
 }
 
-/// The number of skipped tests that are named.
+/// The maximum number of skipped tests to list.
 const MAX_SKIPPED: usize = 10;
 
 /// Prints why tests that were requested by name do not run.
 pub fn skipped_by_name(tree: &Products) {
     let skipped = tree.skipped_by_name();
     for SkippedTest { name, skip, .. } in skipped.iter().take(MAX_SKIPPED) {
-        let lifted = if skip.is_lifted_by_option() {
+        let lifted = if skip.is_overridden_by_run_skipped() {
             "; --run-skipped runs it"
         } else {
             ""
@@ -107,19 +115,19 @@ pub fn skipped_by_name(tree: &Products) {
     }
 }
 
-/// The exit code of a run or a list with refused suites.
+/// The exit code of a run or listing in which a suite was rejected.
 pub const REFUSED: ExitCode = ExitCode::Broken;
 
-/// Returns what keeps a run from passing whatever its tests do: refused suites and, unless the settings allow them,
-/// programs that are not built and suites that are not supported.
+/// Returns the reasons why a run cannot pass regardless of its results: rejected suites and, unless
+/// the settings allow them, unbuilt programs and unsupported suites.
 pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -> Vec<Omission> {
-    // The lines after the first, such as a traceback, were shown before the run.
+    // Keep only the first line. The rest, such as a traceback, was printed before the run.
     let refused = |reason: &String| Omission {
         reason: reason.lines().next().unwrap_or_default().into(),
         exit_code: REFUSED,
     };
     let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
-    let by_default = are_for_any_suite(tree, selectors);
+    let by_default = select_across_suites(tree, selectors);
     let missing = selection.options.missing;
     if missing.map_or(by_default, |missing| missing == OnMissing::Skip) {
         return omissions;
@@ -147,17 +155,17 @@ pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -
     omissions
 }
 
-/// A reporter that prints what did not run, as far as it does not keep the run from passing.
-pub struct LeftOut {
+/// A reporter that prints notices about tests that did not run, where that does not fail the run.
+pub struct OmittedReporter {
     /// The trees.
     pub tree: Arc<Products>,
     /// The directory to which sanitizers write coverage.
     pub coverage_dir: Option<PathBuf>,
-    /// Whether each reason for skipped tests is named, and not only the largest.
+    /// Whether to print every reason for skipping tests, rather than only the most common one.
     pub is_verbose: bool,
 }
 
-impl Reporter for LeftOut {
+impl Reporter for OmittedReporter {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunFinished(_) = &event.kind {
             self.report();
@@ -165,10 +173,10 @@ impl Reporter for LeftOut {
     }
 }
 
-impl LeftOut {
+impl OmittedReporter {
     fn report(&self) {
         not_understood(self.tree.gaps().not_understood);
-        let mut reasons = self.tree.withheld_by_host();
+        let mut reasons = self.tree.unsupported_counts();
         reasons.sort_by_key(|(_, tests)| Reverse(*tests));
         let others = reasons.split_off(if self.is_verbose {
             reasons.len()
@@ -179,7 +187,7 @@ impl LeftOut {
         let more = clause(
             "; and ",
             (more > 0).then_some(more),
-            " for other reasons, which -v names",
+            " for other reasons, which -v lists",
         );
         for (reason, tests) in reasons {
             let tests = counted(tests, "test");
@@ -201,24 +209,25 @@ impl LeftOut {
 pub fn not_understood(parts: usize) {
     let message = match parts {
         0 => return,
-        1 => "1 part of this tree was not understood: see the warning.".to_owned(),
-        many => format!("{many} parts of this tree were not understood: see the warnings."),
+        1 => "1 part of this checkout was not understood: see the warning.".to_owned(),
+        many => format!("{many} parts of this checkout were not understood: see the warnings."),
     };
     Console::monochrome().line(&message);
 }
 
-/// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean 'mjsunit/mark'?`
-pub fn no_test(unmatched: &Unmatched) -> String {
+/// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean
+/// 'mjsunit/mark'?`
+pub fn no_match_message(unmatched: &Unmatched) -> String {
     let Unmatched { selector, nearest } = unmatched;
     let hint = hint(nearest.as_deref());
     format!("no test matches '{selector}'{hint}")
 }
 
-/// The data of one suite.
+/// The external data that one suite needs.
 struct Data {
-    /// The data's directory below the test root; the first component is the suite.
+    /// The data's directory, relative to the test root. The first component is the suite.
     place: &'static str,
-    /// A directory in `place` that exists if the data is there; empty: `place` itself.
+    /// A directory in `place` that exists if the data is present. Empty means `place` itself.
     holds: &'static str,
     /// Where to get it.
     source: DataSource,
@@ -232,14 +241,15 @@ impl Data {
 
 /// Where to get data.
 enum DataSource {
-    /// A Git repository; `DEPS` names the commit.
+    /// A Git repository. `DEPS` specifies the commit.
     Git(&'static str),
-    /// An archive in this Google Storage bucket; the file `tests.tar.gz.sha1` beside the data has its name.
+    /// An archive in this Google Storage bucket. Its name is in `tests.tar.gz.sha1`, next to the
+    /// data.
     Bucket(&'static str),
 }
 
-/// The data that V8's trees of any age lack until it is fetched. Addresses that no longer exist are replaced by others
-/// with the same data.
+/// The data that must be fetched separately, for all versions of V8. URLs that no longer exist are
+/// replaced by mirrors of the same data.
 const ALL_DATA: [Data; 9] = [
     Data {
         place: "test262/data",
@@ -294,23 +304,28 @@ const ALL_DATA: [Data; 9] = [
     },
 ];
 
-/// Returns the directories of data, below the test root. People often link them to a copy that several trees share.
-pub fn data_places() -> impl Iterator<Item = &'static str> {
+/// Returns the data directories, relative to the test root. These are often symlinks to a copy that
+/// several trees share.
+pub fn data_dirs() -> impl Iterator<Item = &'static str> {
     ALL_DATA.iter().map(|data| data.place)
 }
 
-/// A suite that lacks its data.
+/// A suite whose data is missing.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Lacking {
+pub struct MissingData {
     /// The suite.
     pub suite: &'static str,
-    /// What it lacks, and the command that fetches it.
+    /// A message with the missing path and the command that fetches it.
     pub line: String,
 }
 
-/// The wanted suites that lack their data. `test_root` is the directory of the suites. `DEPS` is read only if some data
-/// is missing.
-fn missing_data(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool) -> Vec<Lacking> {
+/// Returns the `wanted` suites whose data is missing. `test_root` is the directory that contains
+/// the suites. `DEPS` is read only if some data is missing.
+fn missing_data(
+    root: &ReadRoot,
+    test_root: &Path,
+    wanted: impl Fn(&str) -> bool,
+) -> Vec<MissingData> {
     let is_absent = |data: &&Data| {
         wanted(data.suite())
             && test_root.join(data.suite()).is_dir()
@@ -321,8 +336,9 @@ fn missing_data(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool
         return Vec::new();
     }
     let deps = root.text("DEPS").unwrap_or_default();
-    // Older trees get this data from a bucket, newer ones from a repository: report only the one that applies.
-    let mut lacking = Vec::new();
+    // Not all entries apply to every version. For example, `wasm-js` has come from both a bucket
+    // and a repository.
+    let mut without_data = Vec::new();
     for data in absent {
         let does_not_apply = match data.place {
             "wasm-js/tests" => !test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
@@ -331,13 +347,13 @@ fn missing_data(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool
             _ => false,
         };
         if !does_not_apply {
-            lacking.push(Lacking {
+            without_data.push(MissingData {
                 suite: data.suite(),
                 line: how_to_fetch(data, root, test_root, &deps),
             });
         }
     }
-    lacking
+    without_data
 }
 
 fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> String {
@@ -364,10 +380,10 @@ fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> Strin
     }
 }
 
-/// The commit that `DEPS` names for a place: forty hexadecimal digits after the place's name.
+/// Returns the commit that `DEPS` pins for a path: the 40 hexadecimal digits after the path.
 fn revision_in_deps<'a>(deps: &'a str, place: &str) -> Option<&'a str> {
     const LENGTH: usize = 40;
-    let behind = [
+    let rest = [
         format!("'{place}'"),
         format!("\"{place}\""),
         format!("/{place}\""),
@@ -376,7 +392,7 @@ fn revision_in_deps<'a>(deps: &'a str, place: &str) -> Option<&'a str> {
     .find_map(|name| deps.find(name.as_str()).map(|at| at + name.len()))
     .and_then(|at| deps.get(at..))?;
     // Only up to the next entry.
-    let entry = behind.split_inclusive(',').next()?;
+    let entry = rest.split_inclusive(',').next()?;
     let mut words = entry.split(|c: char| !c.is_ascii_hexdigit());
     words.find(|word| word.len() == LENGTH)
 }

@@ -1,4 +1,4 @@
-//! The test cases of a suite whose tests V8's own runner has described.
+//! Builds test cases from the upstream runner's listing of a suite.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use flotilla_messages::{Arg, Expectation, Judge, Program, TestCase};
 use super::V8Suite;
 use super::case::V8Test;
 use super::prepare::V8TestData;
-use crate::kind::{CaseContext, FileError, OwnTest, TestError, TestKey, portable_arg};
+use crate::kind::{CaseContext, FileError, TestError, TestKey, UpstreamTest, portable_arg};
 use crate::kit::owned;
 use crate::v8::dialect::{Judging, Predictable};
 
-/// The fact that says whether the engine must end with an error.
+/// The key in the upstream listing that specifies whether the engine must exit with an error.
 const MUST_FAIL: &str = "expected exit with an error";
-/// The fact that says whether a failure counts as a pass, and a pass as a failure.
+/// The key in the upstream listing that specifies whether pass and failure are swapped.
 const INVERTED: &str = "inverted outcome";
 
-/// Returns the rules that stand for the runner's judge of a test; `None` if there are none.
-pub fn judging(suite: &V8Suite, own: &OwnTest) -> Option<Judging> {
+/// Returns our equivalent of the upstream runner's judge for a test, if there is one.
+pub fn judging(suite: &V8Suite, own: &UpstreamTest) -> Option<Judging> {
     let usual = suite.rules.judging;
     let judging = match own.judge.as_deref() {
         None => usual,
@@ -40,13 +40,13 @@ pub fn judging(suite: &V8Suite, own: &OwnTest) -> Option<Judging> {
     (can_invert || !own.has(INVERTED)).then_some(judging)
 }
 
-/// Returns the case of a test that the runner has described.
+/// Builds the case for a test that the upstream runner listed.
 ///
 /// # Errors
 /// The test has no command, or no known judge.
 pub fn case(
     suite: &Arc<V8Suite>,
-    own: &OwnTest,
+    own: &UpstreamTest,
     context: CaseContext<'_>,
 ) -> Result<TestCase, TestError> {
     let dialect = suite.tree.dialect();
@@ -66,7 +66,7 @@ pub fn case(
         (Judge::Allocations { required }, None, Expectation::pass())
     } else {
         let (judge, file) = judge(suite, own, &context.name.name).ok_or(FileError::NoSuchTest)?;
-        // The runner has checked the flags for contradictions.
+        // The upstream runner has already checked the flags for contradictions.
         (judge, file, context.expectation(None))
     };
     let case = TestCase {
@@ -92,7 +92,8 @@ pub fn case(
     Ok(case)
 }
 
-/// Returns the program at this path. One of the build may have been replaced, by `--shell` for example.
+/// Returns the program at this path. A program from the build may be overridden, for example by
+/// `--shell`.
 fn program(suite: &V8Suite, path: &Path) -> Program {
     let run = &suite.run;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -103,8 +104,9 @@ fn program(suite: &V8Suite, path: &Path) -> Program {
     }
 }
 
-/// Returns the judge of the test with this name, and the file with which it usually compares the output.
-fn judge(suite: &Arc<V8Suite>, own: &OwnTest, name: &str) -> Option<(Judge, Option<Arg>)> {
+/// Returns the judge of the test with this name, and the file with which it usually compares the
+/// output.
+fn judge(suite: &Arc<V8Suite>, own: &UpstreamTest, name: &str) -> Option<(Judge, Option<Arg>)> {
     let test = V8Test {
         suite: Arc::clone(suite),
         key: TestKey::default(),
@@ -119,7 +121,7 @@ fn judge(suite: &Arc<V8Suite>, own: &OwnTest, name: &str) -> Option<(Judge, Opti
         Judge::Template {
             fails, basename, ..
         } => {
-            *fails = own.says(MUST_FAIL).unwrap_or(*fails);
+            *fails = own.boolean(MUST_FAIL).unwrap_or(*fails);
             let own_name = own.file.as_deref().and_then(Path::file_name);
             if !suite.tree.dialect().message_basename_is_js
                 && let Some(own_name) = own_name
@@ -127,8 +129,8 @@ fn judge(suite: &Arc<V8Suite>, own: &OwnTest, name: &str) -> Option<(Judge, Opti
                 *basename = own_name.display().to_string();
             }
         }
-        Judge::FileCheck { fails, .. } => *fails = own.says(MUST_FAIL).or(*fails),
-        Judge::Exception { negative, .. } => *negative = own.says(INVERTED).unwrap_or(*negative),
+        Judge::FileCheck { fails, .. } => *fails = own.boolean(MUST_FAIL).or(*fails),
+        Judge::Exception { negative, .. } => *negative = own.boolean(INVERTED).unwrap_or(*negative),
         _ => {}
     }
     Some((judge, file))

@@ -1,7 +1,9 @@
-//! Stand-ins for the submodules that an old commit has and the starting commit lacks.
+//! Substitute repositories for submodules that exist in an old commit but not in the starting
+//! commit.
 //!
-//! git keeps the repository of a removed or renamed submodule in `.git/modules`. A stand-in is a new repository that borrows
-//! its objects, so that neither it nor the user's settings are changed, and nothing is fetched.
+//! git keeps the repository of a removed or renamed submodule in `.git/modules`. A substitute is a
+//! new repository that borrows those objects through git's alternates, so that neither the original
+//! nor the user's configuration changes, and nothing is fetched.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -9,24 +11,27 @@ use std::path::{Path, PathBuf};
 use super::super::error::BisectError;
 use super::super::git::{Repository, records, to_path};
 
-/// The file by which a stand-in is known, relative to its top. It has the path of the repository that it borrows from.
+/// The marker file of a substitute, relative to its root. Contains the path of the repository that
+/// it borrows from.
 const MARKER: &str = ".git/runner-stand-in";
 
-/// Whether a directory is a stand-in, and so has nothing of the user.
-pub fn is_stand_in(top: &Path) -> bool {
+/// Whether a directory is a substitute, and therefore contains none of the user's data.
+pub fn is_substitute(top: &Path) -> bool {
     top.join(MARKER).is_file()
 }
 
 /// A submodule, as `.gitmodules` describes it.
-pub struct Declared {
-    /// Its name, which stays the same if it is moved.
+pub struct SubmoduleConfig {
+    /// The submodule's name, which does not change when it is moved.
     pub name: String,
-    /// Whether `git submodule update` would check it out, that is, its setting `update` is not `none`.
+    /// Whether `git submodule update` would check it out, meaning that its `update` setting is not
+    /// `none`.
     pub is_wanted: bool,
 }
 
-impl Declared {
-    /// Looks up the submodule that a commit has at a path. If `.gitmodules` lacks it, its name is its path.
+impl SubmoduleConfig {
+    /// Looks up the submodule at `path` in `commit`. If `.gitmodules` does not list it, its name is
+    /// its path.
     pub fn find(parent: &Repository, commit: &str, path: &Path) -> Self {
         let file = format!("{commit}:.gitmodules");
         let listing = parent.run(["config", "--blob", &file, "--list", "-z"]);
@@ -51,9 +56,9 @@ impl Declared {
         }
     }
 
-    /// Creates a stand-in at the submodule's path, with nothing checked out. Returns `None` if git keeps no repository of
-    /// the submodule. `commit` is any commit of it.
-    pub fn create_stand_in(
+    /// Creates a substitute at the submodule's path, with nothing checked out. Returns `None` if
+    /// git has no repository for the submodule. `commit` is any commit of the submodule.
+    pub fn create_substitute(
         &self,
         parent: &Repository,
         path: &Path,
@@ -71,7 +76,7 @@ impl Declared {
     }
 
     fn kept_repository(&self, parent: &Repository) -> Result<Option<PathBuf>, BisectError> {
-        // A worktree has submodules of its own, but those of the main checkout serve as well.
+        // A worktree has separate submodules, but those of the main checkout work just as well.
         let mut git_dirs = vec![parent.git_dir.clone(), parent.common_dir()?];
         if let Ok(source) = flotilla_os::read(&parent.top.join(MARKER)) {
             git_dirs.push(to_path(&source));

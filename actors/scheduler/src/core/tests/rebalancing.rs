@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Returns a run of two tests, 100 ms after its start. Bob has passed one and has just started the other as lease 2,
-/// and this machine is idle.
+/// Returns a run of two tests, 100 ms after its start. Bob has passed one and has just started the
+/// other as lease 2, and this machine is idle.
 fn one_runs_on_a_peer(confirm_failures: ConfirmFailures) -> Run {
     let mut run = Run::with(SchedulerOptions {
         confirm_failures,
@@ -75,8 +75,8 @@ fn a_suspected_executor_keeps_what_runs_and_gets_nothing_until_it_is_back() {
         "it was not begun: the first attempt"
     );
 
-    // When it is suspected again, no other executor takes over the tests that it has started, but others may copy them
-    // at once.
+    // When it is suspected again, no other executor takes over the tests that it has started, but
+    // others may copy them at once.
     run.at(3300).start(BOB, 3);
     run.at(3400).report(BOB, ExecutorEventKind::Suspected);
     assert_eq!(run.at(3500).join(HERE, 9).leases(), [(4, 3, 1)]);
@@ -145,7 +145,7 @@ fn a_peer_that_does_not_end_a_late_test_of_a_group_is_given_up() {
     }
     assert_eq!(
         run.wait(1).notices(),
-        ["bob gets no more tests: it does not end a test that was withdrawn"]
+        ["bob is excluded from the run: it did not stop a withdrawn test"]
     );
     assert_eq!(run.wait(1).leases(), [(3, 2, 2)]);
 }

@@ -1,8 +1,10 @@
-//! Moves what git does not track out of the way of an old commit, and back.
+//! Temporarily moves untracked files out of the way of an old commit ("shelves" them), and restores
+//! them.
 //!
-//! git replaces an ignored file without a word if a commit tracks one of its name, and deletes it on the way back. It also
-//! leaves the files of a submodule behind in a commit that lacks it, where the build would find them. Such files wait in
-//! the git directory, under their own paths. So nothing else must be remembered to bring them back after a crash.
+//! git silently replaces an ignored file if a commit tracks the same path, and deletes it on the
+//! way back. It also leaves a submodule's files behind in a commit that lacks the submodule, where
+//! the build would find them. Such files are shelved in the git directory under their original
+//! paths, so no other state is needed to restore them after a crash.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -10,30 +12,30 @@ use std::{fs, io};
 use super::super::error::BisectError;
 use super::super::git::{Entries, Repository};
 
-/// The directory in the git directory.
+/// The shelf's directory inside the git directory.
 const DIRECTORY: &str = "runner-bisect";
-/// Its directory for untracked and ignored files.
+/// The subdirectory for untracked and ignored files.
 const FILES: &str = "files";
-/// Its directory for submodules.
+/// The subdirectory for submodules.
 const SUBMODULES: &str = "submodules";
 
-/// What happens to a file that is found in the place of a parked one.
+/// What to do with a file that occupies the path of a shelved file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occupant {
-    /// It is deleted, because a build has made it since.
+    /// Delete it, because a build created it.
     Delete,
-    /// It stays, and so does the parked one: the user may have made it.
+    /// Keep it, and leave the other file shelved, because the user may have created it.
     Keep,
 }
 
-/// The parked files of one repository. Paths are relative to its top.
-pub struct Parking<'a> {
+/// The shelved files of one repository. Paths are relative to the repository root.
+pub struct Shelf<'a> {
     top: &'a Path,
     dir: PathBuf,
 }
 
-impl<'a> Parking<'a> {
-    /// Returns the parking of a repository. Its directory is created at first use.
+impl<'a> Shelf<'a> {
+    /// Returns a repository's shelf. Its directory is created on first use.
     pub fn of(repository: &'a Repository) -> Self {
         Self {
             top: &repository.top,
@@ -46,23 +48,24 @@ impl<'a> Parking<'a> {
         &self.dir
     }
 
-    /// Whether anything is parked.
+    /// Whether anything is shelved.
     pub fn is_in_use(&self) -> bool {
         let mut entries = walkdir::WalkDir::new(&self.dir).into_iter().flatten();
         entries.any(|entry| !entry.file_type().is_dir())
     }
 
-    /// Deletes all that is still parked.
+    /// Deletes everything that is still shelved.
     pub fn discard(&self) -> Result<(), BisectError> {
         remove(&self.dir)
     }
 
-    /// Parks all that git would destroy to create `path`, apart from what the index tracks.
+    /// Shelves every untracked file that git would destroy in order to create `path`.
     pub fn make_room(&self, path: &Path, index: &Entries) -> Result<(), BisectError> {
         let mut prefix = PathBuf::new();
         for component in path {
             prefix.push(component);
-            // git itself replaces a tracked link. To look below it would find files that are elsewhere.
+            // git replaces a tracked symlink itself. Descending into it would find files that live
+            // elsewhere.
             if index.get(&prefix).is_some() {
                 return Ok(());
             }
@@ -70,11 +73,11 @@ impl<'a> Parking<'a> {
                 break;
             }
         }
-        self.park_untracked(&prefix, index)
+        self.shelve_untracked(&prefix, index)
     }
 
-    /// Parks the untracked files at and below a path.
-    fn park_untracked(&self, path: &Path, index: &Entries) -> Result<(), BisectError> {
+    /// Shelves the untracked files at and below a path.
+    fn shelve_untracked(&self, path: &Path, index: &Entries) -> Result<(), BisectError> {
         let place = self.top.join(path);
         if !exists(&place) || index.get(path).is_some() {
             return Ok(());
@@ -83,49 +86,50 @@ impl<'a> Parking<'a> {
             return merge(&place, &self.dir.join(FILES).join(path));
         }
         for name in names(&place)? {
-            self.park_untracked(&path.join(name), index)?;
+            self.shelve_untracked(&path.join(name), index)?;
         }
         Ok(())
     }
 
-    /// Brings back each submodule that the index has, and each untracked file whose place it leaves free.
-    pub fn bring_back(&self, index: &Entries, occupant: Occupant) -> Result<(), BisectError> {
+    /// Restores each submodule that is in the index, and each untracked file whose path the index
+    /// leaves free.
+    pub fn restore(&self, index: &Entries, occupant: Occupant) -> Result<(), BisectError> {
         for (path, _) in index.submodules() {
-            self.bring_back_submodule(path, occupant)?;
+            self.restore_submodule(path, occupant)?;
         }
         if exists(&self.dir.join(FILES)) {
-            self.bring_back_files(Path::new(""), index, occupant)?;
+            self.restore_files(Path::new(""), index, occupant)?;
         }
         Ok(())
     }
 
-    fn bring_back_files(
+    fn restore_files(
         &self,
         path: &Path,
         index: &Entries,
         occupant: Occupant,
     ) -> Result<(), BisectError> {
-        let parked = self.dir.join(FILES).join(path);
+        let shelved = self.dir.join(FILES).join(path);
         let place = self.top.join(path);
         if index.get(path).is_some() {
             return Ok(());
         }
-        if is_directory(&parked) && is_directory(&place) {
-            for name in names(&parked)? {
-                self.bring_back_files(&path.join(name), index, occupant)?;
+        if is_directory(&shelved) && is_directory(&place) {
+            for name in names(&shelved)? {
+                self.restore_files(&path.join(name), index, occupant)?;
             }
-            // This fails if a file must stay parked.
-            let _ = fs::remove_dir(&parked);
+            // This fails if a file has to stay shelved.
+            let _ = fs::remove_dir(&shelved);
             return Ok(());
         }
         if index.has_any_in(path) && exists(&place) {
             return Ok(());
         }
-        replace(&parked, &place, occupant)
+        replace(&shelved, &place, occupant)
     }
 
-    /// Parks the directory of a submodule, unless it is empty.
-    pub fn park_submodule(&self, path: &Path) -> Result<(), BisectError> {
+    /// Shelves a submodule's directory, unless it is empty.
+    pub fn shelve_submodule(&self, path: &Path) -> Result<(), BisectError> {
         let place = self.top.join(path);
         if !exists(&place) || fs::remove_dir(&place).is_ok() {
             return Ok(());
@@ -133,50 +137,51 @@ impl<'a> Parking<'a> {
         merge(&place, &self.submodule(path))
     }
 
-    /// Brings back the directory of a submodule, if it is parked.
-    fn bring_back_submodule(&self, path: &Path, occupant: Occupant) -> Result<(), BisectError> {
-        let parked = self.submodule(path);
-        if !exists(&parked) {
+    /// Restores a submodule's directory, if it is shelved.
+    fn restore_submodule(&self, path: &Path, occupant: Occupant) -> Result<(), BisectError> {
+        let shelved = self.submodule(path);
+        if !exists(&shelved) {
             return Ok(());
         }
         let place = self.top.join(path);
-        // git has made an empty directory for it.
+        // git has created an empty directory in its place.
         let _ = fs::remove_dir(&place);
-        replace(&parked, &place, occupant)
+        replace(&shelved, &place, occupant)
     }
 
-    /// Returns where a submodule is parked. The suffix keeps a submodule `a` apart from a submodule `a/b` of another commit.
+    /// Returns where a submodule is shelved. The suffix separates a submodule `a` from a submodule
+    /// `a/b` in another commit.
     fn submodule(&self, path: &Path) -> PathBuf {
-        let mut parked = self.dir.join(SUBMODULES).join(path).into_os_string();
-        parked.push(".parked");
-        parked.into()
+        let mut shelved = self.dir.join(SUBMODULES).join(path).into_os_string();
+        shelved.push(".parked");
+        shelved.into()
     }
 }
 
-/// Parks a file or a directory beside what is parked already. Of two files with one path, the one that was parked first is
-/// kept: only a build can have made the other one.
-fn merge(place: &Path, parked: &Path) -> Result<(), BisectError> {
-    let is_below_file = parked
+/// Shelves a file or directory, merging it with what is already shelved. If two files have the same
+/// path, the first one wins, since only a build can have created the second.
+fn merge(place: &Path, shelved: &Path) -> Result<(), BisectError> {
+    let is_below_file = shelved
         .ancestors()
         .any(|above| exists(above) && !above.is_dir());
-    if !exists(parked) && !is_below_file {
-        return rename(place, parked);
+    if !exists(shelved) && !is_below_file {
+        return rename(place, shelved);
     }
-    if is_directory(place) && is_directory(parked) {
+    if is_directory(place) && is_directory(shelved) {
         for name in names(place)? {
-            merge(&place.join(&name), &parked.join(&name))?;
+            merge(&place.join(&name), &shelved.join(&name))?;
         }
     }
     remove(place)
 }
 
-/// Moves a parked file or directory to its place.
-fn replace(parked: &Path, place: &Path, occupant: Occupant) -> Result<(), BisectError> {
+/// Moves a shelved file or directory back into the working tree.
+fn replace(shelved: &Path, place: &Path, occupant: Occupant) -> Result<(), BisectError> {
     if exists(place) && occupant == Occupant::Keep {
         return Ok(());
     }
     remove(place)?;
-    rename(parked, place)
+    rename(shelved, place)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), BisectError> {
@@ -185,7 +190,7 @@ fn rename(from: &Path, to: &Path) -> Result<(), BisectError> {
     fs::rename(from, to).map_err(BisectError::at("move", from))
 }
 
-/// Deletes a file, a link or a directory, if there is one.
+/// Deletes a file, symlink or directory, if it exists.
 pub fn remove(path: &Path) -> Result<(), BisectError> {
     let removed = if is_directory(path) {
         fs::remove_dir_all(path)
@@ -207,12 +212,12 @@ fn names(dir: &Path) -> Result<Vec<PathBuf>, BisectError> {
     Ok(names)
 }
 
-/// Whether anything has this path, be it a link that leads nowhere.
+/// Whether anything exists at this path, even a dangling symlink.
 pub fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
-/// Whether a directory has this path, and not a link to one.
+/// Whether this path is a directory, and not a symlink to one.
 fn is_directory(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|found| found.is_dir())
 }

@@ -1,0 +1,236 @@
+//! Queries the upstream runner about suites whose Python code is not fully recognised.
+//!
+//! The runner's listing of a suite ([`UpstreamSuite`]) then determines each test's instances,
+//! commands and expectations. The suite is still listed natively, that is, without Python, to find
+//! which tests a status file skips and which files other machines need.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+
+use super::instance::InstanceKey;
+use super::layout::Checkout;
+use super::tree::Suite;
+use crate::files::python;
+use crate::files::select::Selector;
+use crate::kind::{RunFacts, RunnerQuery, TestKey, UpstreamTest};
+use crate::kit::error::ListError;
+use crate::kit::map_in_parallel;
+
+/// How many suites to query concurrently per processor, each in a separate process. With more,
+/// healthy queries would time out. With fewer, a runner that hangs on every suite would cost many
+/// consecutive timeouts.
+const QUERIES_PER_PROCESSOR: usize = 4;
+
+/// The selected tests of one suite, as the upstream runner would run them.
+#[derive(Debug, Default)]
+pub struct UpstreamSuite {
+    /// The instances of each test, indexed by its name and by whether it is the module sibling of
+    /// another test.
+    tests: BTreeMap<String, [Vec<UpstreamInstance>; 2]>,
+    /// The names of the tests that our native listing did not find.
+    upstream_only: Vec<String>,
+}
+
+/// One instance of a test, as the upstream runner listed it.
+#[derive(Debug)]
+pub struct UpstreamInstance {
+    pub key: InstanceKey,
+    pub upstream: UpstreamTest,
+}
+
+/// Why the upstream runner provided no listing for a suite.
+#[derive(Clone, Debug)]
+pub enum QueryError {
+    /// The runner was not started, so nothing contradicts our native listing.
+    NotQueried(String),
+    /// The runner failed, or its listing is unusable.
+    Unusable(String),
+}
+
+impl UpstreamSuite {
+    /// Returns the instances of a test. Empty if the runner would not run it.
+    pub fn of(&self, name: &str, is_module_sibling: bool) -> &[UpstreamInstance] {
+        self.tests.get(name).map_or(&[], |module_siblings| {
+            &module_siblings[usize::from(is_module_sibling)]
+        })
+    }
+
+    /// Returns the names of the tests whose key is [`TestKey::UPSTREAM_ONLY`].
+    pub fn upstream_only(&self) -> &[String] {
+        &self.upstream_only
+    }
+
+    /// Returns the name of any unrecognised code that affects the outcome of a test.
+    pub fn unknown_judging(&self) -> Option<String> {
+        let mut instances = self.tests.values().flatten().flatten();
+        let name = instances.find_map(|it| it.upstream.unknown_judging.as_ref())?;
+        Some(untrusted_text(name, SHORT))
+    }
+
+    /// Extracts a suite's selected tests from the runner's listing. `variants` are the run's
+    /// variants.
+    fn new(suite: &Suite, listed: Vec<UpstreamTest>, variants: &[&str]) -> Result<Self, String> {
+        let mut native: BTreeMap<String, Vec<TestKey>> = BTreeMap::new();
+        let enter = |dir: &str| suite.filter.may_match_below(dir);
+        suite.visit(&enter, &mut |name, key| {
+            native.entry(name.to_owned()).or_default().push(key);
+        });
+        let mut upstream_suite = Self::default();
+        for upstream in listed {
+            let (_, name) = upstream.name.split_once('/').unwrap_or_default();
+            if !suite.filter.matches_with_ancestors(name, drop) {
+                continue;
+            }
+            let shown = || untrusted_text(&upstream.name, SHORT);
+            let Some(variant) = variants.iter().position(|it| *it == upstream.variant) else {
+                return Err(format!(
+                    "runs {} in a variant that is not selected",
+                    shown()
+                ));
+            };
+            if !suite.kind.supports_upstream(&upstream) {
+                return Err(format!(
+                    "starts or judges {} with unrecognised code",
+                    shown()
+                ));
+            }
+            let keys = native.get(name).map_or(&[][..], Vec::as_slice);
+            let is_module_sibling = keys.iter().any(|key| is_sibling_of(suite, *key, &upstream));
+            let module_siblings = upstream_suite.tests.entry(name.to_owned()).or_default();
+            let instances = &mut module_siblings[usize::from(is_module_sibling)];
+            let key = InstanceKey::new(variant, upstream.strict, upstream.reverse);
+            match instances.iter().find(|it| it.key == key) {
+                None => instances.push(UpstreamInstance { key, upstream }),
+                Some(first)
+                    if first.upstream.argv == upstream.argv
+                        && is_known_to_repeat(suite, keys, &upstream) => {}
+                Some(_) => return Err(format!("lists {} twice", shown())),
+            }
+        }
+        let names = upstream_suite.tests.keys();
+        upstream_suite.upstream_only = names
+            .filter(|name| !native.contains_key(*name))
+            .cloned()
+            .collect();
+        Ok(upstream_suite)
+    }
+}
+
+/// Whether the test with this key is a module sibling and has the same file as the runner's test.
+fn is_sibling_of(suite: &Suite, key: TestKey, upstream: &UpstreamTest) -> bool {
+    let native = suite.file(key);
+    let has_file = |file: &Path| file.ends_with(native.path);
+    native.detail.is_some() && upstream.file.as_deref().is_some_and(has_file)
+}
+
+/// Whether V8's runner is known to list this test twice: some suites are listed twice, some tests
+/// have both a `.js` and a `.mjs` file, and a template may repeat a name. `keys` are from our
+/// native listing.
+fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], upstream: &UpstreamTest) -> bool {
+    let has = |extension| {
+        upstream
+            .file
+            .as_ref()
+            .is_some_and(|it| it.with_extension(extension).is_file())
+    };
+    let has_module_siblings = keys.iter().any(|key| suite.file(*key).has_module_sibling);
+    suite.info.is_listed_twice
+        || !has_module_siblings && (keys.len() > 1 || has("js") && has("mjs"))
+}
+
+/// The context needed to query the upstream runner.
+pub struct UpstreamQuerier<'a> {
+    pub run: &'a RunFacts,
+    pub checkout: &'a Checkout,
+    pub selectors: &'a [Selector],
+    /// The names of the run's variants.
+    pub variants: &'a [&'a str],
+}
+
+impl UpstreamQuerier<'_> {
+    /// Returns the upstream runner's listing of each of these suites.
+    pub fn query(&self, suites: &[&Suite]) -> Vec<Result<UpstreamSuite, QueryError>> {
+        if suites.is_empty() {
+            return Vec::new();
+        }
+        let for_all = |error: QueryError| suites.iter().map(|_| Err(error.clone())).collect();
+        let error = match self.query_together(suites) {
+            Ok(upstream_suites) => return upstream_suites,
+            Err(error @ QueryError::NotQueried(_)) => return for_all(error),
+            Err(error) => error,
+        };
+        if let Err(problem) = python::check(&self.run.options.listings) {
+            return for_all(QueryError::NotQueried(format!(
+                "that requires Python 3 ({problem})"
+            )));
+        }
+        if let [_] = suites {
+            return for_all(error);
+        }
+        // One process for all suites is faster, but one broken suite must not fail the others, so
+        // retry each separately.
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let concurrency = QUERIES_PER_PROCESSOR * processors;
+        let alone = map_in_parallel(suites, concurrency, |_, suite| {
+            self.query_together(&[suite])
+                .unwrap_or_else(|error| vec![Err(error)])
+        });
+        alone.into_iter().flatten().collect()
+    }
+
+    /// Runs the upstream runner once for all these suites, and returns the listing of each.
+    fn query_together(
+        &self,
+        suites: &[&Suite],
+    ) -> Result<Vec<Result<UpstreamSuite, QueryError>>, QueryError> {
+        let is_queried = |selector: &&Selector| suites.iter().any(|it| it.name == selector.suite);
+        let selectors: Vec<_> = self.selectors.iter().filter(is_queried).collect();
+        let query = self.checkout.listing_query(&selectors);
+        let RunnerQuery {
+            runner,
+            script,
+            args,
+            ..
+        } = query.map_err(|reason| QueryError::NotQueried(reason.into()))?;
+        let failed =
+            |error: ListError| QueryError::Unusable(format!("{runner} cannot list it: {error}"));
+        let output = script
+            .run(args, &self.run.options.listings)
+            .map_err(failed)?;
+        let mut listed: BTreeMap<String, Vec<UpstreamTest>> = BTreeMap::new();
+        for upstream in output.values::<UpstreamTest>() {
+            let upstream = upstream.map_err(failed)?;
+            let (suite, _) = upstream.name.split_once('/').unwrap_or_default();
+            listed.entry(suite.to_owned()).or_default().push(upstream);
+        }
+        Ok(self.divide(runner, listed, suites))
+    }
+
+    fn divide(
+        &self,
+        runner: &str,
+        mut listed: BTreeMap<String, Vec<UpstreamTest>>,
+        suites: &[&Suite],
+    ) -> Vec<Result<UpstreamSuite, QueryError>> {
+        let mut upstream_suites = Vec::new();
+        for suite in suites {
+            let upstream = listed.remove(&suite.name).unwrap_or_default();
+            let upstream_suite = UpstreamSuite::new(suite, upstream, self.variants);
+            upstream_suites.push(
+                upstream_suite.map_err(|what| QueryError::Unusable(format!("{runner} {what}"))),
+            );
+        }
+        // Fail if the runner lists a test outside these suites, since it would otherwise be
+        // silently lost.
+        if let Some(stray) = listed.values().flatten().next() {
+            let name = untrusted_text(&stray.name, SHORT);
+            let error = QueryError::Unusable(format!(
+                "{runner} also lists {name}, which is in another suite"
+            ));
+            upstream_suites.fill_with(|| Err(error.clone()));
+        }
+        upstream_suites
+    }
+}
