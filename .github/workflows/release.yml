@@ -1,5 +1,6 @@
 # Attaches the packages of a tag to a draft release, and publishes to no registry. This workflow has not run yet.
-# Actions are pinned by their commits, since a tag can be moved.
+# Actions are pinned to commits, since a tag can be moved. There is no build cache, so nothing from another run can end up
+# in a release.
 name: Release
 
 on:

@@ -19,7 +19,8 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
-      # Ubuntu lets ordinary users do nothing in their namespaces, and the tests of confinement would be skipped.
+      - uses: Swatinem/rust-cache@v2
+      # Ubuntu restricts unprivileged user namespaces, which would skip the sandbox tests.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
@@ -28,6 +29,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/full lint advisories
       - if: failure()
         run: cat target/ci-full/*.log
@@ -41,5 +43,6 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
       - run: cargo run --locked -- --root tests/demo
       - run: cargo test --locked --test portable

@@ -20,6 +20,9 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
+      - uses: Swatinem/rust-cache@v2
+        with:
+          cache-on-failure: true
       - run: .ci/full ${{ matrix.part }}
       # A part that was skipped fails too, so that a week without a check is noticed.
       - if: always()

@@ -1,7 +1,8 @@
-//! Documents that are generated from the code: parts of the book's reference, and JSON schemas. These tests fail if a file
-//! differs from what the code gives; `UPDATE_DOCUMENTS=1 cargo test -p flotilla documents` rewrites the files.
+//! Tests for the documentation that is generated from the code: parts of the book's reference, and
+//! the JSON schemas. They fail if a file is out of date. To regenerate the files, run
+//! `UPDATE_DOCUMENTS=1 cargo test -p flotilla documents`.
 //!
-//! Also snapshots of the help of both programs.
+//! This module also holds the snapshot tests for both programs' `--help` output.
 
 mod compatibility;
 mod reference;
@@ -15,8 +16,9 @@ use serde_json::Value;
 
 use crate::{peerd, runner};
 
-/// Fails unless the file's text is what `wanted` makes of it; with `UPDATE_DOCUMENTS`, writes that text instead.
-fn agrees(file: &str, wanted: impl Fn(&str) -> String) {
+/// Asserts that applying `wanted` to the file's contents leaves them unchanged. If
+/// `UPDATE_DOCUMENTS` is set, rewrites the file instead.
+fn assert_up_to_date(file: &str, wanted: impl Fn(&str) -> String) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let text = std::fs::read_to_string(&path).unwrap_or_default();
     let wanted = wanted(&text);
@@ -26,21 +28,35 @@ fn agrees(file: &str, wanted: impl Fn(&str) -> String) {
     }
     assert_eq!(
         text, wanted,
-        "{file} is not what the code says: UPDATE_DOCUMENTS=1 cargo test -p flotilla documents"
+        "{file} is out of date; regenerate it with UPDATE_DOCUMENTS=1 cargo test -p flotilla documents"
     );
 }
 
-/// As [`agrees`], for the part of a file between `<!-- MARK -->` and `<!-- /MARK -->`.
-fn part_agrees(file: &str, mark: &str, wanted: &str) {
+/// Like [`assert_up_to_date`], but for the part of a file between `<!-- MARK -->` and
+/// `<!-- /MARK -->`.
+fn assert_section_up_to_date(file: &str, mark: &str, wanted: &str) {
     let start = format!("<!-- {mark} -->\n");
     let end = format!("<!-- /{mark} -->");
-    agrees(file, |text| {
+    assert_up_to_date(file, |text| {
         let (before, rest) = text
             .split_once(&start)
             .expect("the file has the first mark");
         let (_, after) = rest.split_once(&end).expect("the file has the second mark");
         format!("{before}{start}{wanted}{end}{after}")
     });
+}
+
+#[test]
+fn the_workflows_in_the_book_use_the_repository_from_cargo_toml() {
+    let repository = env!("CARGO_PKG_REPOSITORY").trim_start_matches("https://github.com/");
+    let action = regex::Regex::new(r"uses: \S+@main").unwrap();
+    for page in ["ci-github", "joining-workers"] {
+        assert_up_to_date(&format!("docs/how-to/{page}.md"), |text| {
+            assert!(action.is_match(text), "{page} does not use the action");
+            let wanted = format!("uses: {repository}@main");
+            action.replace_all(text, wanted).into_owned()
+        });
+    }
 }
 
 #[test]
@@ -58,11 +74,11 @@ fn the_reference_has_every_option_and_command() {
             reference::subcommands(peerd::cli::PeerdCli::command()),
         ),
     ] {
-        part_agrees(&format!("docs/reference/{page}.md"), "options", &text);
+        assert_section_up_to_date(&format!("docs/reference/{page}.md"), "options", &text);
     }
 }
 
-/// Reads one of the schemas in `conf/schemas`. Other tests see to it that these are up to date.
+/// Reads a schema from `conf/schemas`. Other tests check that those files are up to date.
 fn stored_schema(name: &str) -> Value {
     let file = format!("conf/schemas/{name}.schema.json");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
@@ -73,20 +89,20 @@ fn stored_schema(name: &str) -> Value {
 fn the_reference_has_every_key_of_the_settings_files() {
     for (name, level) in [("runner", "###"), ("peerd", "##"), ("suite", "###")] {
         let keys = reference::keys(&stored_schema(name), level);
-        part_agrees(&format!("docs/reference/{name}-toml.md"), "keys", &keys);
+        assert_section_up_to_date(&format!("docs/reference/{name}-toml.md"), "keys", &keys);
     }
 }
 
 #[test]
 fn the_table_of_metrics_has_every_metric_of_a_scrape() {
-    part_agrees(
+    assert_section_up_to_date(
         "docs/reference/metrics.md",
         "metrics",
         &peerd::web::table_of_metrics(),
     );
 }
 
-/// The JSON schema of the file that is read as `T`.
+/// Generates the JSON schema for a file that is deserialized as `T`.
 fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     let mut schema = serde_json::to_value(schemars::schema_for!(T)).unwrap();
     without_null(&mut schema);
@@ -109,7 +125,7 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
         inner.remove("profile");
         if own {
             schema["$defs"]["Profile"] = serde_json::json!({
-                "description": "One profile. It cannot hold further profiles.",
+                "description": "One profile. Profiles cannot be nested.",
                 "type": "object",
                 "additionalProperties": false,
                 "properties": inner,
@@ -119,7 +135,7 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     format!("{}\n", serde_json::to_string_pretty(&schema).unwrap())
 }
 
-/// Removes null from the schema's types: TOML has no null, and keys without a value are left out.
+/// Removes null from the schema's types. TOML has no null: unset keys are omitted.
 fn without_null(schema: &mut Value) {
     let is_null = |schema: &Value| *schema == "null" || schema["type"] == "null";
     match schema {
@@ -158,10 +174,10 @@ fn without_null(schema: &mut Value) {
 
 #[test]
 fn the_schemas_are_those_of_the_types_that_read_the_files() {
-    agrees("conf/schemas/runner.schema.json", |_| {
+    assert_up_to_date("conf/schemas/runner.schema.json", |_| {
         schema::<runner::args::settings::Settings>("runner.toml")
     });
-    agrees("conf/schemas/peerd.schema.json", |_| {
+    assert_up_to_date("conf/schemas/peerd.schema.json", |_| {
         schema::<peerd::config::Settings>("peerd.toml")
     });
 }
@@ -169,7 +185,7 @@ fn the_schemas_are_those_of_the_types_that_read_the_files() {
 #[test]
 fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
     let text = schema::<flotilla_report::record::EventLine>("A line of runner --events");
-    agrees("conf/schemas/events.schema.json", |_| text.clone());
+    assert_up_to_date("conf/schemas/events.schema.json", |_| text.clone());
     let schema: Value = serde_json::from_str(&text).unwrap();
     let row = |event: &Value| {
         let form = schema
@@ -193,10 +209,10 @@ fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
         .map(row)
         .collect();
     let table = format!("| `type` | meaning | fields |\n|---|---|---|\n{rows}");
-    part_agrees("docs/reference/events.md", "events", &table);
+    assert_section_up_to_date("docs/reference/events.md", "events", &table);
 }
 
-/// As it is printed where standard output is no terminal.
+/// Renders the long help as it is printed when stdout is not a terminal.
 fn help(mut command: Command) -> String {
     command.build();
     command.term_width(100).render_long_help().to_string()
