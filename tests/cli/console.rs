@@ -220,13 +220,13 @@ fn a_crash_among_many_failures_gets_a_block_and_all_do_on_request() {
 
 #[test]
 fn writing_a_list_shows_its_changes_and_no_blocks() {
-    let tree = scripts("", &[("mended", ""), ("broken", "exit 1")]);
-    tree.file("known.txt", "s/mended FAIL\n");
+    let tree = scripts("", &[("fixed", ""), ("broken", "exit 1")]);
+    tree.file("known.txt", "s/fixed FAIL\n");
     let ran = in_pipe(
         &tree,
         &["--expectations=known.txt", "--write-expectations=known.txt"],
     );
-    says(&ran, 0, &["  - s/mended FAIL\n", "  + s/broken FAIL\n"]);
+    says(&ran, 0, &["  - s/fixed FAIL\n", "  + s/broken FAIL\n"]);
     assert_eq!(ran.stdout().lines().count(), 3, "{}", ran.all());
 }
 

@@ -28,7 +28,7 @@ fn one_of_each() -> Fixture {
     tree
 }
 
-/// The summary told neither skipped tests nor expected failures; the reports had no skipped tests
+/// The summary told neither skipped tests nor known failures; the reports had no skipped tests
 /// at all.
 #[test]
 fn every_test_is_counted_and_named_for_what_it_is() {

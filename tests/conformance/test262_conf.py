@@ -49,9 +49,9 @@ def main():
     ours = {one["name"].removeprefix("test262/") for one in listed if "test262.conf" not in json.dumps(one.get("skipped"))}
     # QuickJS's runner compares the numbers in names by their values, and so takes `a-08` for a duplicate of `a-0008`.
     numbered = {re.sub(r"(?<!\d)0+", "", name) for name in theirs}
-    twins = {name for name in ours - theirs if re.sub(r"(?<!\d)0+", "", name) in numbered}
-    print(f"{len(twins)} files are dropped by run-test262 as duplicates, although the configuration selects them")
-    theirs |= twins
+    duplicates = {name for name in ours - theirs if re.sub(r"(?<!\d)0+", "", name) in numbered}
+    print(f"{len(duplicates)} files are dropped by run-test262 as duplicates, although the configuration selects them")
+    theirs |= duplicates
     print(f"{len(every)} files: run-test262 selects {len(theirs)}, runner selects {len(ours)}, {len(theirs ^ ours)} different")
     for name in sorted(theirs ^ ours)[:20]:
         print(f"  only {'runner' if name in ours else 'run-test262'}: {name}")

@@ -83,12 +83,18 @@ fn messages() -> Vec<WorkMessage> {
         outcome: Outcome::Fail,
         reason: "no file".into(),
     };
-    let unable = RemoteEnding::ExecutorError {
+    let executor_error = RemoteEnding::ExecutorError {
         reason: "no space".into(),
     };
-    let endings = [differing, judged, failed, RemoteEnding::Withdrawn, unable]
-        .into_iter()
-        .zip(1..);
+    let endings = [
+        differing,
+        judged,
+        failed,
+        RemoteEnding::Withdrawn,
+        executor_error,
+    ]
+    .into_iter()
+    .zip(1..);
     let finished = |(ending, lease)| LeaseUpdate::Finished {
         lease,
         ending,

@@ -17,7 +17,8 @@ use crate::expectations::table::{Expect, OneOrMany};
 pub struct SuiteToml {
     /// How the tests are found.
     pub kind: RawKind,
-    /// For kind = "files": patterns of test files, relative to `dir`, as in .gitignore.
+    /// For kind = "files": patterns of test files, relative to `dir`. `*` matches within one
+    /// directory, and `**` across directories.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub files: Option<OneOrMany>,

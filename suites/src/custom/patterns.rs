@@ -1,4 +1,4 @@
-//! File patterns, as in `.gitignore`: `*` matches within a directory, and `**` across directories.
+//! File patterns: `*` matches within a directory, and `**` across directories.
 
 use flotilla_judge::{matches_anything, pattern_problem};
 use globset::{Glob, GlobBuilder, GlobSet, GlobSetBuilder};

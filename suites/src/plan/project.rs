@@ -50,7 +50,7 @@ impl Project {
         if custom::is_suite(&test_root, "") && test_root != *options.root {
             return Err(OpenError::Suite {
                 file: test_root.join(custom::FILE),
-                reason: "this directory is treated as the one that contains the suites, so it cannot be a suite itself".into(),
+                reason: "this directory contains the suites, so it cannot be a suite itself\nhelp: move suite.toml and its tests into a subdirectory".into(),
             });
         }
         let checkout = Checkout::read(options)?;

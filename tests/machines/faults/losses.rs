@@ -88,15 +88,15 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
     run.amid(&fleet.all(), 0);
     std::thread::scope(|scope| {
         let ended = scope.spawn(|| {
-            let mut deserted = None;
+            let mut last_peer_left_at = None;
             let mut without_peers = Duration::ZERO;
             run.reaches(|run| {
                 match run.seen.last() {
                     Some(line) if line.contains("no peer is left") => {
-                        deserted = Some(Instant::now());
+                        last_peer_left_at = Some(Instant::now());
                     }
                     Some(line) if line.contains(" joined") => {
-                        without_peers += deserted
+                        without_peers += last_peer_left_at
                             .take()
                             .map_or(Duration::ZERO, |since| since.elapsed());
                     }

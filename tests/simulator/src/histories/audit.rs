@@ -160,7 +160,7 @@ impl Audit {
                     is_true,
                     "protocol: the honest m{machine} is blamed: {reason}"
                 );
-                "unable"
+                "executor error"
             }
             _ => "withdrawn, or returned",
         }

@@ -298,7 +298,7 @@ impl Daemon {
                     room.post(Step::Membership(membership::Input::Link(feedback)));
                 }
                 Warn(warning) => panic!(
-                    "protocol: no key has a twin, but m{} warns: {warning}",
+                    "protocol: no key is duplicated, but m{} warns: {warning}",
                     room.here
                 ),
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),

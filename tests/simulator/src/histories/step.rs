@@ -139,7 +139,7 @@ impl Step {
                 format!("Trust(Approve({}))", Fingerprint::from_key(key))
             }
             Self::Session(job, session::Input::Reclaimed { lease, .. }) => {
-                format!("job {job}: lease {lease} is recalled")
+                format!("job {job}: lease {lease} is reclaimed")
             }
             Self::Scheduler(scheduler::Input::Found(entries)) => {
                 format!("found {} tests", entries.len())

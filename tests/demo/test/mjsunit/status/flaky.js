@@ -1,4 +1,4 @@
-// PASS or FAIL: either is as expected. Flaky tests are marked so, until they are mended. This one always passes, so that
+// PASS or FAIL: either is as expected. Flaky tests are marked so, until they are fixed. This one always passes, so that
 // every run of the demo has the counts that the book shows.
 
 assertTrue(true);
