@@ -77,8 +77,10 @@ def xargs(work, program, commands):
 def check_ran(command, cwd, expected):
     """Fails unless the summary from V8's runner or ours reports this many tests."""
     output = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT).stdout
-    counts = re.findall(rb"^(?:>>> )?(\d+) tests(?: ran|: )", output, re.MULTILINE)
-    if not counts or int(counts[-1]) != expected:
+    summaries = re.findall(rb"^(?:>>> )?(\d+) tests(?: ran|: )(?:.* (\d+) skipped)?", output, re.MULTILINE)
+    # Our total includes the skipped tests.
+    ran = [int(total) - int(skipped or 0) for total, skipped in summaries]
+    if ran[-1:] != [expected]:
         raise Failed(f"{command[0]} did not run {expected} tests:\n{output[-500:].decode(errors='replace')}")
 
 
