@@ -444,7 +444,7 @@ async fn a_test_that_this_machine_cannot_run_has_no_verdict() {
     client.say(WorkMessage::Assign(vec![lease(1, "good")]));
     match &client.endings(1).await[&1] {
         RemoteEnding::ExecutorError { reason } => {
-            assert!(reason.contains("interpreter"), "{reason}")
+            assert!(reason.contains("interpreter"), "{reason}");
         }
         other => panic!("{other:?}"),
     }

@@ -266,7 +266,7 @@ mod tests {
                 self.now = now;
                 match self.what.remove(&order) {
                     Some(Event::ClientMessage(message)) => {
-                        self.input(Input::ClientMessage(message))
+                        self.input(Input::ClientMessage(message));
                     }
                     Some(Event::Heard(message)) => self.heard(message),
                     Some(Event::Ended(lease)) => self.ended(*lease),

@@ -332,7 +332,7 @@ fn stash(repository: &Repository, first: &Path, count: usize) {
     match repository.text(["stash", "create"]) {
         Ok(id) if id.is_empty() => {}
         Ok(id) => {
-            notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.")
+            notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.");
         }
         Err(error) => notice!("runner: warning: cannot save the changes to {files}: {error}"),
     }
