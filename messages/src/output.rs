@@ -72,10 +72,7 @@ impl Exit {
     /// `killed by signal 11 (SIGSEGV)`.
     pub fn description(self) -> String {
         match self {
-            Self::Code(code @ ..0) => {
-                format!("exited with code {} [{code:08X}]", self.returncode())
-            }
-            Self::Code(code) => format!("exited with code {code}"),
+            Self::Code(code) => format!("exited with code {}", format_code(code)),
             Self::Signal(_) => format!("killed by {self}"),
         }
     }
@@ -95,11 +92,19 @@ impl Exit {
     }
 }
 
+/// Formats an exit code. A negative one is a Windows status, which is also shown in hexadecimal.
+fn format_code(code: i32) -> String {
+    if code < 0 {
+        format!("{} [{code:08X}]", Exit::Code(code).returncode())
+    } else {
+        code.to_string()
+    }
+}
+
 impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Code(code @ ..0) => write!(f, "exit code {} [{code:08X}]", self.returncode()),
-            Self::Code(code) => write!(f, "exit code {code}"),
+            Self::Code(code) => write!(f, "exit code {}", format_code(*code)),
             Self::Signal(signal) => match self.signal_name() {
                 Some(name) => write!(f, "signal {signal} ({name})"),
                 None => write!(f, "signal {signal}"),

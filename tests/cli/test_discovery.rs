@@ -35,7 +35,7 @@ fn listed_by(script: &str) -> Fixture {
 }
 
 /// Regression: of two commands that listed tests at the same time, one could reap the other as an
-/// orphan, which is what the children of the main thread are taken for.
+/// orphan, because all children of the main thread are treated as orphans.
 #[test]
 fn a_lister_is_not_a_child_of_the_main_thread() {
     let tree = listed_by("grep -qw $$ /proc/$PPID/task/$PPID/children || echo safe");

@@ -152,7 +152,7 @@ impl HistoryWriter {
 }
 
 /// A reporter that records the verdicts of tests and hands them to the history thread in batches.
-/// It never blocks.
+/// Recording never blocks.
 pub struct Recorder {
     shared_name: Box<dyn Fn(&TestName) -> TestName>,
     requests: Sender<WriterRequest>,

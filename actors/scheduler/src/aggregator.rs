@@ -137,7 +137,7 @@ pub enum AggregatorMsg {
         attempt: Attempt,
     },
     /// A warm engine is unreliable. The first line gives the reason, and the rest gives details.
-    /// Its tests already have verdicts and the culprit is unknown, so the whole run fails.
+    /// The engine's tests already have verdicts and the culprit is unknown, so the whole run fails.
     WarmDoubt(String),
     /// The run is aborted, for this reason.
     Broken(String),

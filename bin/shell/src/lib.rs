@@ -2,10 +2,10 @@
 //! shell with d8's command line and functions (print, load, read, quit, ...), so that tests can run
 //! on a machine with no engine installed.
 //!
-//! It supports the subset of d8 that tests need, following V8 9.2's `d8.cc`. Files run in order in
-//! one realm. An uncaught error is printed to stdout as `file:line: Error: text`, and the shell
-//! exits with code 1. Other V8 flags are accepted and ignored. Not supported: `Realm`, `Worker`,
-//! `%NativeFunctions()`, WebAssembly and Intl.
+//! The shell supports the subset of d8 that tests need, following V8 9.2's `d8.cc`. Files run in
+//! order in one realm. An uncaught error is printed to stdout as `file:line: Error: text`, and the
+//! shell exits with code 1. Other V8 flags are accepted and ignored. Not supported: `Realm`,
+//! `Worker`, `%NativeFunctions()`, WebAssembly and Intl.
 //!
 //! The shell starts in about a millisecond and shares no state with the program that embeds it.
 //! `peerd` embeds it too, as the internal `peerd shell` command, to run tests for other machines.

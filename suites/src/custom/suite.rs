@@ -316,7 +316,7 @@ impl SuiteKind for Arc<CustomSuite> {
             // If each test has its own program, tests may be native programs.
             native: self
                 .commands()
-                .any(|it| matches!(it.program, TestProgram::PerTest(_))),
+                .any(|command| matches!(command.program, TestProgram::PerTest(_))),
             may_read_whole_tree: self.has_directory,
         })
     }

@@ -229,7 +229,11 @@ impl<'a> Test<'a> {
                 instance.upstream.is_none()
                     && (is_all_skipped || instance.key.variant.is_some_and(is_skipped))
             });
-            instances.extend(upstream_instances.iter().map(|it| self.instance(it.key)));
+            instances.extend(
+                upstream_instances
+                    .iter()
+                    .map(|listed| self.instance(listed.key)),
+            );
         }
         if self.tree.run.options.test262.one_mode && self.strictness() == Strictness::Both {
             instances.retain(|instance| !instance.key.strict);

@@ -65,7 +65,7 @@ impl UpstreamSuite {
     /// Returns the name of any unrecognised code that affects the outcome of a test.
     pub fn unknown_judging(&self) -> Option<String> {
         let mut instances = self.tests.values().flatten().flatten();
-        let name = instances.find_map(|it| it.upstream.unknown_judging.as_ref())?;
+        let name = instances.find_map(|instance| instance.upstream.unknown_judging.as_ref())?;
         Some(untrusted_text(name, SHORT))
     }
 
@@ -84,7 +84,7 @@ impl UpstreamSuite {
                 continue;
             }
             let shown = || untrusted_text(&upstream.name, SHORT);
-            let Some(variant) = variants.iter().position(|it| *it == upstream.variant) else {
+            let Some(variant) = variants.iter().position(|name| *name == upstream.variant) else {
                 return Err(format!(
                     "runs {} in a variant that is not selected",
                     shown()
@@ -101,7 +101,7 @@ impl UpstreamSuite {
             let module_siblings = upstream_suite.tests.entry(name.to_owned()).or_default();
             let instances = &mut module_siblings[usize::from(is_module_sibling)];
             let key = InstanceKey::new(variant, upstream.strict, upstream.reverse);
-            match instances.iter().find(|it| it.key == key) {
+            match instances.iter().find(|instance| instance.key == key) {
                 None => instances.push(UpstreamInstance { key, upstream }),
                 Some(first)
                     if first.upstream.argv == upstream.argv
@@ -133,7 +133,7 @@ fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], upstream: &UpstreamTest) 
         upstream
             .file
             .as_ref()
-            .is_some_and(|it| it.with_extension(extension).is_file())
+            .is_some_and(|file| file.with_extension(extension).is_file())
     };
     let has_module_siblings = keys.iter().any(|key| suite.file(*key).has_module_sibling);
     suite.info.is_listed_twice
@@ -185,7 +185,8 @@ impl UpstreamQuerier<'_> {
         &self,
         suites: &[&Suite],
     ) -> Result<Vec<Result<UpstreamSuite, QueryError>>, QueryError> {
-        let is_queried = |selector: &&Selector| suites.iter().any(|it| it.name == selector.suite);
+        let is_queried =
+            |selector: &&Selector| suites.iter().any(|suite| suite.name == selector.suite);
         let selectors: Vec<_> = self.selectors.iter().filter(is_queried).collect();
         let query = self.checkout.listing_query(&selectors);
         let RunnerQuery {

@@ -98,8 +98,8 @@ pub fn listing_query(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     let variants = run
         .variants
         .select(run.options.select.variants.as_deref(), &[]);
-    let mut scale = variants.map_or(1, |it| it.len().div_ceil(4));
-    if selectors.iter().any(|it| it.suite == "test262") {
+    let mut scale = variants.map_or(1, |variants| variants.len().div_ceil(4));
+    if selectors.iter().any(|selector| selector.suite == "test262") {
         scale *= 10;
     }
     RunnerQuery {

@@ -108,8 +108,8 @@ impl InterfaceSockets {
     }
 
     /// Opens the group's socket, which receives what is sent to the group on this interface only.
-    /// It is bound to the group's address, and IP_MULTICAST_ALL is off: otherwise Linux delivers
-    /// the datagrams of every group that any socket of the host has joined.
+    /// The socket is bound to the group's address, with IP_MULTICAST_ALL off: otherwise Linux
+    /// delivers the datagrams of every group that any socket of the host has joined.
     fn open_group(&self, network: &Network) -> io::Result<(Receiver, Sender)> {
         let (socket, group) = match self.nic.address {
             IpAddr::V4(address) => {

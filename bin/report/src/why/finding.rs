@@ -364,7 +364,7 @@ impl Finding {
         };
         let same = runs.iter().filter_map(|run| {
             run.iter()
-                .filter(|one| one.run_result.verdict != NO_RESULT)
+                .filter(|found| found.run_result.verdict != NO_RESULT)
                 .find(is_same)
         });
         self.past = TestPast::new(same.map(Self::overall).collect(), &self.overall());

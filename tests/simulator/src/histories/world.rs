@@ -26,7 +26,7 @@ const STOPPING: Micros = 5 * SECOND;
 /// `peer-timeout`.
 const LAST_END: Micros = 3000 * SECOND;
 /// The time for daemons to settle after the last run and the last fault. It is too short for a dial
-/// that was taken for hopeless by mistake.
+/// that was wrongly considered hopeless.
 const SETTLING: Micros = 120 * SECOND;
 /// `work.drain`: shorter than the longest tests.
 const DRAIN: Micros = 6 * SECOND;
