@@ -326,9 +326,9 @@ fn a_new_list_tolerates_only_the_variants_that_failed() {
     assert!(text(&tree, "known.txt").ends_with("\ns/a (ion) FAIL\n"));
 
     // The default variant has not run, so the line may still be needed for it.
-    tree.file("known.txt", text(&tree, "known.txt") + "s/a FAIL # bug 1\n");
+    tree.file("known.txt", text(&tree, "known.txt") + "s/a CRASH\n");
     tree.subcommand(&["--write-expectations=known.txt", "--variants=ion"]);
-    assert!(text(&tree, "known.txt").contains("s/a FAIL # bug 1"));
+    assert!(text(&tree, "known.txt").ends_with("\ns/a (ion) FAIL\ns/a CRASH\n"));
 }
 
 #[test]

@@ -349,8 +349,37 @@ fn is_wpt_file(entry: &Entry) -> bool {
     is_of_wpt && !entry.quoted && entry.extension().is_some()
 }
 
-/// Tracks which lines of a plain list were exercised by a run, to decide which lines an update may
-/// replace. Tests are identified by their full names, with `.mjs` for Node.js modules.
+/// Returns whether a line is blank, or gives one outcome for one test or subtest and nothing else.
+/// A single run can reproduce such a line, but not a comment, pattern, marker or flaky outcome.
+pub fn is_plain_result(line: &str) -> bool {
+    let entry = match entry(line, 0) {
+        Ok(Some(entry)) => entry,
+        Ok(None) => return line.trim().is_empty(),
+        Err(_) => return false,
+    };
+    let Some(name) = name_and_variant_in(line) else {
+        return false;
+    };
+    if entry.is_pattern() {
+        return false;
+    }
+    if let Ok(Some(SubtestLine { rule, comment })) = subtests::read(line, name.len()) {
+        return comment.is_empty()
+            && rule.must_match
+            && rule.pieces.len() <= 1
+            && rule.statuses.len() == 1;
+    }
+    let results = [
+        Outcomes::PASS,
+        Outcomes::FAIL,
+        Outcomes::CRASH,
+        Outcomes::TIMEOUT,
+    ];
+    results.contains(&entry.outcomes) && !line[name.len()..].contains('#')
+}
+
+/// Tracks which [results](is_plain_result) in a list were exercised by a run, to decide which a
+/// new list may replace. Tests are identified by their full names, with `.mjs` for Node.js modules.
 pub struct ListLines {
     file: Arc<EntryFile>,
     /// The list indexed for each suite, built on demand.
@@ -398,7 +427,7 @@ impl ListLines {
     pub fn outcomes_for_both_modes(&mut self, test: &str) -> BTreeSet<String> {
         let entries = self.entries_of(test).into_iter();
         let entries = entries.map(|index| &self.file.entries[index]);
-        let general = entries.filter(|entry| entry.is_general() && !entry.is_pattern());
+        let general = entries.filter(|entry| entry.is_general());
         let words = general.map(|entry| entry.outcomes.to_string().replace(',', ""));
         words.filter(|words| !words.is_empty()).collect()
     }
@@ -415,8 +444,7 @@ impl ListLines {
     /// to unselected tests. Otherwise, such a line refers to tests that no longer exist.
     pub fn remaining(&self, is_narrowed: bool) -> BTreeSet<usize> {
         let stays = |(index, entry): &(usize, &Entry)| {
-            let is_settled =
-                self.settled.contains(index) && !entry.is_pattern() && !is_wpt_file(entry);
+            let is_settled = self.settled.contains(index) && !is_wpt_file(entry);
             !is_settled && (is_narrowed || self.untried.contains(index))
         };
         self.file
@@ -425,7 +453,6 @@ impl ListLines {
             .enumerate()
             .filter(stays)
             .map(|(_, entry)| entry.line)
-            .chain(self.file.features.lines())
             .collect()
     }
 
@@ -728,14 +755,46 @@ mod tests {
 
     #[test]
     fn lines_stay_unless_what_they_name_has_run() {
-        let list = "s/ran FAIL\ns/ran (stress) FAIL\ns/ran strict CRASH\nz/* FAIL\nz/ FAIL\n\
-                    test/n/t.js CRASH\nn/m.mjs FAIL\nn/m.js FAIL\ns/gone FAIL\ns/* FAIL\n";
+        let list = "s/ran FAIL\ns/ran (stress) FAIL\ns/ran strict CRASH\nz/a FAIL\n\
+                    test/n/t.js CRASH\nn/m.mjs FAIL\nn/m.js FAIL\ns/gone FAIL\n";
         let mut lines = ListLines::read(list).unwrap();
         lines.ran("s/ran", "default", false);
         lines.ran("n/m.mjs", "default", false);
         lines.skipped("z/a");
         lines.skipped("n/t");
-        assert_eq!(lines.remaining(false), [2, 3, 4, 5, 6].into());
-        assert_eq!(lines.remaining(true), [2, 3, 4, 5, 6, 8, 9, 10].into());
+        assert_eq!(lines.remaining(false), [2, 3, 4, 5].into());
+        assert_eq!(lines.remaining(true), [2, 3, 4, 5, 7, 8].into());
+    }
+
+    #[test]
+    fn only_single_outcomes_of_single_tests_are_plain_results() {
+        for line in [
+            "",
+            "s/a",
+            "s/a (stress) CRASH",
+            "s/a strict FAIL",
+            r#""s/a #*" TIMEOUT"#,
+            r#"s/a :: "b # *" FAIL"#,
+            "s/a :: harness TIMEOUT",
+        ] {
+            assert!(is_plain_result(line), "{line}");
+        }
+        for line in [
+            "# why",
+            "s/a FAIL # why",
+            "s/a PASS FAIL",
+            "s/a FAIL SLOW",
+            "s/a SKIP",
+            "s/* FAIL",
+            "feature:Temporal SKIP",
+            "test262/test/a.js:1: Error",
+            r#"s/a :: "b" FAIL # why"#,
+            r#"s/a :: "b"* FAIL"#,
+            r#"s/a :: "b" PASS FAIL"#,
+            r#"s/a :: "b" FAIL MISSING"#,
+            "Some notes of mine.",
+        ] {
+            assert!(!is_plain_result(line), "{line}");
+        }
     }
 }

@@ -41,11 +41,6 @@ impl SkippedFeatures {
         self.rules.is_empty() && self.all_but.is_none()
     }
 
-    /// Returns the 1-based numbers of the lines that list features.
-    pub fn lines(&self) -> impl Iterator<Item = usize> {
-        self.rules.iter().map(|(_, entry)| entry.line)
-    }
-
     /// Returns a warning for each entry of a plain list that matches none of the `known` features.
     pub fn misspelt(&self, path: &Path, known: &[&str]) -> Vec<String> {
         let unknown = self.rules.iter().filter(|(glob, _)| {
@@ -266,9 +261,8 @@ const HERMES_FEATURES: [&str; 2] = ["unsupported_features", "permanent_unsupport
 /// # Errors
 /// Invalid JSON.
 pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
-    let parsed = parse_to_ast(text, &CollectOptions::default(), &ParseOptions::default())
-        .map_err(|error| Problem::new(error.range().start, error.kind().to_string()))?;
-    let all = parsed.value.as_ref().and_then(Value::as_object);
+    let parsed = parse_jsonc(text)?;
+    let all = parsed.as_ref().and_then(Value::as_object);
     let all = all.ok_or_else(|| Problem::new(0, "expected an object"))?;
     let line_of = line_finder(text);
     let mut file = imported(path);
@@ -320,4 +314,11 @@ fn strings<'v, 'a>(value: &'v Value<'a>) -> Vec<&'v jsonc_parser::ast::StringLit
             .unwrap_or_default(),
         _ => Vec::new(),
     }
+}
+
+/// Parses JSON that may have comments. Returns `None` if the text has no value.
+pub(super) fn parse_jsonc(text: &str) -> Result<Option<Value<'_>>, Problem> {
+    let parsed = parse_to_ast(text, &CollectOptions::default(), &ParseOptions::default())
+        .map_err(|error| Problem::new(error.range().start, error.kind().to_string()))?;
+    Ok(parsed.value)
 }

@@ -34,6 +34,23 @@ fn no_line_is_lost_whatever_happens_to_a_list_during_the_run() {
 }
 
 #[test]
+fn comments_and_rules_in_a_list_that_the_run_does_not_read_are_never_replaced() {
+    let tree = suite("", &[("a", "exit 1")]);
+    let write = "--write-expectations=known.txt";
+    says(&tree.subcommand(&[write]), 0, &[]);
+    let generated = text(&tree, "known.txt");
+    for line in ["# Fixed upstream.", "s/a PASS FAIL", "s/* SLOW"] {
+        let edited = format!("{generated}{line}\n");
+        tree.file("known.txt", &edited);
+        for command in [&[write][..], &["runs", "replay", write]] {
+            let message = "will not replace known.txt: line 3";
+            says(&tree.subcommand(command), 2, &[message]);
+            assert_eq!(text(&tree, "known.txt"), edited);
+        }
+    }
+}
+
+#[test]
 fn a_list_that_is_made_read_only_during_the_run_keeps_its_lines_and_its_mode() {
     let tree = suite("", &[("a", "chmod a-w known.txt; exit 1"), ("b", "exit 1")]);
     tree.file("known.txt", "s/b FAIL\n");

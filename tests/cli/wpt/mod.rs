@@ -217,7 +217,7 @@ fn a_known_harness_error_hides_no_other() {
 fn a_line_for_all_variants_outlives_what_is_written_about_one() {
     let test = "// META: variant=\n// META: variant=?b\ntest(() => assert_equals(location.search, ''), 'bad');";
     let tree = project(&[("url/a.any.js", test)]);
-    let line = r#"wpt/url/a.any.js :: "bad" FAIL  # bug 1"#;
+    let line = r#"wpt/url/a.any.js :: "bad" FAIL"#;
     tree.file("known.txt", line);
     tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
     says(&tree.subcommand(&KNOWN), 0, &["1 known failure"]);

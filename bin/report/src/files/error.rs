@@ -51,6 +51,12 @@ pub enum ReportError {
         .0.display()
     )]
     UnreadList(PathBuf),
+    /// Replacing the `--write-expectations` file would lose the line with this 1-based number.
+    #[error(
+        "will not replace {}: line {} has a comment or rule that would be lost\nhelp: to update the list, pass it to --expectations too; to start over, delete it",
+        .0.display(), .1
+    )]
+    EditedList(PathBuf, usize),
 }
 
 impl ReportError {
@@ -71,6 +77,7 @@ impl ReportError {
             | Self::SuspiciousName(..)
             | Self::NotPlainListName(_)
             | Self::ConflictingFormat(_)
+            | Self::EditedList(..)
             | Self::UnreadList(_) => ExitCode::Usage,
         }
     }

@@ -6,7 +6,7 @@
 //! covers ran and had the same outcome. Otherwise, an overriding line is appended for each variant.
 //!
 //! A new list replaces the file's contents, but keeps the entries for tests that did not run to
-//! completion. A test that could not run is never listed: the machine may be at fault, and a line
+//! completion. A file with comments or rules is never replaced. A test that could not run is never listed: the machine may be at fault, and a line
 //! that skips the test would outlive the problem.
 
 use std::cell::Cell;
@@ -18,7 +18,9 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
     Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
 };
-use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
+use flotilla_suites::expectations::plain::{
+    ListLines, is_plain_result, name_in, with_new_outcomes, written,
+};
 use flotilla_suites::{DEFAULT_VARIANT, ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::subtest_lines::SubtestResults;
@@ -29,6 +31,10 @@ use crate::text::terminal::columns;
 
 /// The first line of a new list.
 const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";
+
+/// The second line of a new list, if the run was incomplete.
+const INCOMPLETE: &str =
+    "# The run stopped early or excluded suites, so this list may be incomplete.";
 
 /// The maximum number of added lines, and of removed lines, that are printed.
 const MAX_CHANGES: usize = 10;
@@ -91,6 +97,16 @@ impl OldList {
             Self::Updated(bytes) => bytes,
             Self::Replaced { text, .. } => text.as_bytes(),
         }
+    }
+
+    /// Returns the 1-based number of the first line that would be lost if the file were replaced.
+    pub fn first_lost_line(&self) -> Option<usize> {
+        let Self::Replaced { text, .. } = self else {
+            return None;
+        };
+        let is_generated = |line| [HEADING, INCOMPLETE].contains(&line) || is_plain_result(line);
+        let index = text.lines().position(|line| !is_generated(line))?;
+        Some(index + 1)
     }
 
     /// Whether the file is known to be a list, rather than a test that was specified by mistake.
@@ -312,10 +328,7 @@ impl Expectations {
     fn new_list(&self, is_complete: bool) -> Vec<String> {
         let mut lines = vec![HEADING.to_owned()];
         if !is_complete {
-            lines.push(
-                "# The run stopped early or excluded suites, so this list may be incomplete."
-                    .to_owned(),
-            );
+            lines.push(INCOMPLETE.to_owned());
         }
         let is_listed =
             |parts: &BTreeMap<TestPart, PartResult>| parts.values().any(PartResult::is_notable);

@@ -319,6 +319,9 @@ impl<'a> Reporters<'a> {
         } else {
             self.files.file(path)?
         };
+        if let Some(line) = old.first_lost_line() {
+            return Err(ReportError::EditedList(path.to_owned(), line));
+        }
         let Some((products, subject)) = tree else {
             return Ok(Expectations::new(
                 file,
