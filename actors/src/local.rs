@@ -138,6 +138,7 @@ impl Handler<Order> for NullExecutor {
 
 /// Guards that ensure that no test process outlives the run. If either is unavailable, the run
 /// continues with a notice.
+#[derive(Default)]
 pub(super) struct ProcessGuards {
     /// Finds processes that escape their test's process group. Ownership passes to the pool.
     pub orphans: Option<Orphans>,
@@ -149,11 +150,7 @@ pub(super) struct ProcessGuards {
 
 impl ProcessGuards {
     pub fn start(options: &RunOptions, run: &RunId) -> Self {
-        let mut guards = Self {
-            orphans: None,
-            reaper: None,
-            notices: Vec::new(),
-        };
+        let mut guards = Self::default();
         // Adopt before spawning the reaper: children that exist already do not belong to the run.
         match Orphans::adopt(run) {
             Ok(orphans) => guards.orphans = Some(orphans),

@@ -244,7 +244,7 @@ fn help_of_runner_peers_and_of_worker() {
 
 #[test]
 fn help_of_runner_diff() {
-    assert_snapshot!(help(runner::commands::diff::command()));
+    assert_snapshot!(help(runner::commands::command("diff")));
 }
 
 #[test]

@@ -23,7 +23,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::error::{CommandError, END_TIMEOUT, ServeError, StopError};
 use crate::peerd::logging::Logs;
-use crate::peerd::online::{Online, OnlineError};
+use crate::peerd::online::Online;
 use crate::peerd::{self, config, print, web};
 
 /// The timeout for a response from the Local port.
@@ -98,12 +98,7 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
 /// Starts or stops draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
     let daemon = Online::require(home)?;
-    daemon.ask(async |client| {
-        client
-            .ask(Question::Drain { on })
-            .await
-            .map_err(OnlineError::from)
-    })?;
+    daemon.ask(async |client| Ok(client.ask(Question::Drain { on }).await?))?;
     print(if on {
         "peerd is draining: it will not start new tests until `peerd drain off`\n"
     } else {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_cluster::daemon_client::AskError;
+use flotilla_cluster::daemon_client::{AskError, ConnectError};
 use flotilla_daemon::StartError;
 use flotilla_messages::fingerprint::FingerprintError;
 use flotilla_messages::{ExitCode, Fingerprint};
@@ -18,7 +18,6 @@ use crate::manual::PagesError;
 use crate::options::ConfigError;
 use crate::peerd::control::LaunchError;
 use crate::peerd::logging::LogError;
-use crate::peerd::online::OnlineError;
 use flotilla_net::host::HostError;
 
 /// How long the daemon waits for its links to close during shutdown.
@@ -102,9 +101,32 @@ pub enum CommandError {
     /// No daemon is running.
     #[error("peerd is not running\nhelp: start it with `peerd start`")]
     NotRunning,
-    /// A request to the daemon failed or was rejected.
+    /// The daemon has just started and is not accepting connections yet.
+    #[error("peerd is still starting (pid {0})\nhelp: try again")]
+    Starting(u32),
+    /// Connecting to the daemon failed.
     #[error(transparent)]
-    Online(#[from] OnlineError),
+    Connect(#[from] ConnectError),
+    /// The daemon rejected the request or did not respond.
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    /// Several trusted machines have the given name.
+    #[error(
+        "several trusted machines are called {name}\nhelp: specify a fingerprint: {first} or {second}"
+    )]
+    SharedName {
+        /// The name.
+        name: String,
+        /// The key of one of them.
+        first: Fingerprint,
+        /// The key of another one.
+        second: Fingerprint,
+    },
+    /// No discovered machine has a fingerprint that starts with the given digits.
+    #[error(
+        "no machine with that fingerprint was found\nhelp: `peerd status` lists the known ones"
+    )]
+    NotDiscovered,
     /// The configuration cannot be used.
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -148,12 +170,6 @@ pub enum CommandError {
     /// Standard output is closed or full.
     #[error("cannot print: {0}")]
     Print(#[from] io::Error),
-}
-
-impl From<AskError> for CommandError {
-    fn from(error: AskError) -> Self {
-        Self::Online(error.into())
-    }
 }
 
 impl CommandError {

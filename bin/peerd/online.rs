@@ -2,53 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
+use flotilla_cluster::daemon_client::{AskError, Client};
 use flotilla_cluster::proxy::PeerNames;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{FingerprintError, MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Answer, Overview, PeerView, Question};
 use flotilla_net::Endpoint;
-use flotilla_net::trust::identity::{Home, HomeError, Identity};
+use flotilla_net::trust::identity::{Home, Identity};
 
 use crate::peerd::error::CommandError;
 use crate::peerd::trust::Changed;
-
-/// Why a request to the daemon failed.
-#[derive(Debug, thiserror::Error)]
-pub enum OnlineError {
-    /// The daemon has just started and is not accepting connections yet.
-    #[error("peerd is still starting (pid {0})\nhelp: try again")]
-    Starting(u32),
-    /// The home cannot be used.
-    #[error(transparent)]
-    Home(#[from] HomeError),
-    /// Connecting to the daemon failed.
-    #[error(transparent)]
-    Connect(#[from] ConnectError),
-    /// The daemon rejected the request or did not respond.
-    #[error(transparent)]
-    Ask(#[from] AskError),
-    /// The given digits do not identify exactly one known key.
-    #[error(transparent)]
-    Name(#[from] FingerprintError),
-    /// Several trusted machines have the given name.
-    #[error(
-        "several trusted machines are called {name}\nhelp: specify a fingerprint: {first} or {second}"
-    )]
-    SharedName {
-        /// The name.
-        name: String,
-        /// The key of one of them.
-        first: Fingerprint,
-        /// The key of another one.
-        second: Fingerprint,
-    },
-    /// No discovered machine has a fingerprint that starts with the given digits.
-    #[error(
-        "no machine with that fingerprint was found\nhelp: `peerd status` lists the known ones"
-    )]
-    NotDiscovered,
-}
 
 /// A handle to a running daemon.
 pub struct Online {
@@ -60,13 +23,13 @@ impl Online {
     /// Returns the daemon for this home directory, if it is running.
     ///
     /// # Errors
-    /// [`OnlineError`] if the home cannot be read, or the daemon is still starting.
-    pub fn find(home: &Home) -> Result<Option<Self>, OnlineError> {
+    /// [`CommandError`] if the home cannot be read, or the daemon is still starting.
+    pub fn find(home: &Home) -> Result<Option<Self>, CommandError> {
         let identity = home.identity()?;
         let Some(pid) = home.daemon()? else {
             return Ok(None);
         };
-        let ports = home.ports()?.ok_or(OnlineError::Starting(pid))?;
+        let ports = home.ports()?.ok_or(CommandError::Starting(pid))?;
         Ok(Some(Self {
             local: home.local_port(Some(ports)),
             identity,
@@ -79,14 +42,12 @@ impl Online {
     }
 
     /// Connects to the daemon, runs `asking` and closes the connection.
-    pub fn ask<T, E: From<OnlineError>>(
+    pub fn ask<T>(
         &self,
-        asking: impl AsyncFnOnce(&mut Client) -> Result<T, E>,
-    ) -> Result<T, E> {
+        asking: impl AsyncFnOnce(&mut Client) -> Result<T, CommandError>,
+    ) -> Result<T, CommandError> {
         actix::System::new().block_on(async {
-            let mut client = Client::connect(self.local.clone(), &self.identity)
-                .await
-                .map_err(OnlineError::from)?;
+            let mut client = Client::connect(self.local.clone(), &self.identity).await?;
             let answer = asking(&mut client).await;
             client.close().await;
             answer
@@ -94,24 +55,24 @@ impl Online {
     }
 
     /// Returns all peers.
-    pub fn peers(&self) -> Result<Vec<PeerView>, OnlineError> {
+    pub fn peers(&self) -> Result<Vec<PeerView>, CommandError> {
         self.ask(async |client| Ok(client.peers().await?))
     }
 
     /// Returns the daemon's overview and all peers.
-    pub fn status(&self) -> Result<(Overview, Vec<PeerView>), OnlineError> {
+    pub fn status(&self) -> Result<(Overview, Vec<PeerView>), CommandError> {
         self.ask(async |client| Ok((client.overview().await?, client.peers().await?)))
     }
 
     /// Trusts the key in `question`: either a public key, or a key that the daemon knows or has
     /// discovered.
-    pub fn approve(&self, question: Question) -> Result<Changed, OnlineError> {
+    pub fn approve(&self, question: Question) -> Result<Changed, CommandError> {
         self.ask(async |client| change(client, question).await)
     }
 
     /// Revokes and blocks a key. `named` is a fingerprint prefix or the host name of a trusted
     /// machine.
-    pub fn revoke(&self, named: &str) -> Result<Changed, OnlineError> {
+    pub fn revoke(&self, named: &str) -> Result<Changed, CommandError> {
         self.ask(async |client| {
             let key = key_to_revoke(named, &client.peers().await?)?;
             change(client, Question::Revoke { key }).await
@@ -120,7 +81,7 @@ impl Online {
 }
 
 /// Resolves a fingerprint prefix or host name to the key to revoke.
-pub fn key_to_revoke(named: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
+pub fn key_to_revoke(named: &str, peers: &[PeerView]) -> Result<Fingerprint, CommandError> {
     match Fingerprint::resolve(named, MIN_DIGITS, peers.iter().map(|peer| peer.fingerprint)) {
         Ok(key) => Ok(key),
         // Fall back on host names after any error, since a name may look like hexadecimal digits.
@@ -139,7 +100,7 @@ pub fn names_by_key(peers: &[PeerView]) -> BTreeMap<Fingerprint, String> {
 
 /// Returns the key of the trusted machine with this host name. Untrusted machines are ignored, so
 /// that an impostor with the same name is not revoked instead of the real machine.
-fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>, OnlineError> {
+fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>, CommandError> {
     // Also match the original name: whoever stole the machine may have renamed it.
     let is_called =
         |peer: &PeerView| [peer.name.as_deref(), peer.first_name.as_deref()].contains(&Some(name));
@@ -149,7 +110,7 @@ fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>
     match called.map(|peer| peer.fingerprint).collect::<Vec<_>>()[..] {
         [] => Ok(None),
         [key] => Ok(Some(key)),
-        [first, second, ..] => Err(OnlineError::SharedName {
+        [first, second, ..] => Err(CommandError::SharedName {
             name: name.to_owned(),
             first,
             second,
@@ -158,18 +119,18 @@ fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>
 }
 
 /// Resolves a fingerprint prefix to the peer key to approve.
-pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
+pub fn key_to_approve(digits: &str, peers: &[PeerView]) -> Result<Fingerprint, CommandError> {
     match Fingerprint::resolve(
         digits,
         MIN_DIGITS_TO_APPROVE,
         peers.iter().map(|peer| peer.fingerprint),
     ) {
-        Err(FingerprintError::Unknown(_)) => Err(OnlineError::NotDiscovered),
+        Err(FingerprintError::Unknown(_)) => Err(CommandError::NotDiscovered),
         key => Ok(key?),
     }
 }
 
-async fn change(client: &mut Client, question: Question) -> Result<Changed, OnlineError> {
+async fn change(client: &mut Client, question: Question) -> Result<Changed, CommandError> {
     let Answer::Trust {
         changed,
         key,
@@ -243,7 +204,7 @@ mod tests {
         );
         assert!(matches!(
             trusted_by_name("ci", &peers),
-            Err(OnlineError::SharedName { .. })
+            Err(CommandError::SharedName { .. })
         ));
     }
 }

@@ -1,7 +1,5 @@
 //! Snapshot tests for the full output of `peerd status` and `peerd peers --all`.
 
-use std::time::{Duration, SystemTime};
-
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::{
     Activities, Activity, JobActivity, JobStage, RunProgress, Sample, StoreSize, Subject, TestTally,
@@ -155,18 +153,16 @@ pub fn known() -> Vec<PeerView> {
 
 #[test]
 fn status_for_people() {
-    let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
-    assert_snapshot!(status::text(&overview(), None, &known(), now, false));
+    assert_snapshot!(status::text(&overview(), None, &known(), NOW, false));
 }
 
 #[test]
 fn status_with_all_details() {
-    let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
     assert_snapshot!(status::text(
         &overview(),
         "127.0.0.1:9995".parse().ok(),
         &known(),
-        now,
+        NOW,
         true
     ));
 }
@@ -192,7 +188,6 @@ fn strangers_do_not_hide_trusted_peers() {
 
 #[test]
 fn status_of_a_daemon_without_peers() {
-    let now = SystemTime::UNIX_EPOCH + Duration::from_secs(NOW);
     let quiet = Overview {
         discovery: None,
         statement: None,
@@ -200,7 +195,7 @@ fn status_of_a_daemon_without_peers() {
         ports: Vec::new(),
         ..overview()
     };
-    assert_snapshot!(status::text(&quiet, None, &[], now, false));
+    assert_snapshot!(status::text(&quiet, None, &[], NOW, false));
 }
 
 #[test]
@@ -245,7 +240,7 @@ fn a_spare_peer_is_usable_but_not_shown_as_ready() {
             ..usable()
         },
     ];
-    let status = status::text(&overview(), None, &known, SystemTime::UNIX_EPOCH, false);
+    let status = status::text(&overview(), None, &known, 0, false);
     assert!(
         status.contains("1 of 2 peers ready, 1 more on demand\n"),
         "{status}"

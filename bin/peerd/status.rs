@@ -1,7 +1,7 @@
 //! The output of `peerd status`: the daemon, its peers, and why any of them are unusable.
 
 use std::net::SocketAddr;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use flotilla_messages::port::local::{DiscoveryStats, Overview, PeerView, PortView, RefusalView};
 use flotilla_report::format::{clause, counted, date, span};
@@ -145,17 +145,14 @@ pub fn json(overview: &Overview, web: Option<SocketAddr>, peers: &[PeerView]) ->
 }
 
 /// The status as text: the daemon, then one line per peer. `verbose` adds ports, trust and rejected
-/// connections, and prints a paragraph per peer.
+/// connections, and prints a paragraph per peer. `now` is in seconds since 1970.
 pub fn text(
     overview: &Overview,
     web: Option<SocketAddr>,
     peers: &[PeerView],
-    now: SystemTime,
+    now: u64,
     verbose: bool,
 ) -> String {
-    let now = now
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| since.as_secs());
     let up = span(now.saturating_sub(overview.since));
     let name = clause(" on ", overview.name.as_ref(), "");
     let Overview {

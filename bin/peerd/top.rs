@@ -46,10 +46,11 @@ pub fn top(home: &Home) -> Result<(), CommandError> {
     daemon.ask(async |client| {
         // The first request prompts the neighbours to start reporting.
         client.activities().await?;
-        let mut hangup = signal(SignalKind::hangup()).map_err(ServeError::Signals)?;
-        let mut quit = signal(SignalKind::quit()).map_err(ServeError::Signals)?;
-        let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::Signals)?;
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::Signals)?;
+        let catch = |kind| signal(kind).map_err(ServeError::Signals);
+        let mut hangup = catch(SignalKind::hangup())?;
+        let mut quit = catch(SignalKind::quit())?;
+        let mut terminate = catch(SignalKind::terminate())?;
+        let mut interrupt = catch(SignalKind::interrupt())?;
         // Never drop the `Terminal`: that panics if the terminal has hung up.
         let mut terminal = ManuallyDrop::new(ratatui::try_init()?);
         let ended = tokio::select! {

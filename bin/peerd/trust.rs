@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::path::Path;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_daemon::registry::{PeerRecord, Viewpoint, view};
@@ -160,7 +160,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
         let mut text = if args.json {
             status::json(&overview, web, &peers)
         } else {
-            status::text(&overview, web, &peers, SystemTime::now(), args.verbose)
+            status::text(&overview, web, &peers, unix_seconds(), args.verbose)
         };
         if !args.watch {
             return print(&text);

@@ -37,15 +37,15 @@ const BODY_SIZE: usize = KEY_AT + KEY_SIZE + 8 + 8 + 2 + 2 * 6 + 8 + 1 + NAME_SI
 /// the same key.
 const DOMAIN: &[u8] = b"flotilla datagram v1\0";
 
-/// The purpose of a datagram.
+/// The purpose of a datagram. The discriminant is its code on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DatagramKind {
     /// "I am here": broadcast, or sent to a configured peer.
-    Announce,
+    Announce = 1,
     /// "So am I": sent to a peer that announced itself.
-    Reply,
+    Reply = 2,
     /// "I am leaving".
-    Goodbye,
+    Goodbye = 3,
 }
 
 /// The sender's details in a datagram.
@@ -116,7 +116,7 @@ impl Presence {
     pub fn sign(&self, kind: DatagramKind, key: &SigningKey) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(DATAGRAM_SIZE);
         bytes.extend(MAGIC);
-        bytes.extend([VERSION, kind_code(kind)]);
+        bytes.extend([VERSION, kind as u8]);
         bytes.extend(key.verifying_key().to_bytes());
         bytes.extend(self.boot.to_be_bytes());
         bytes.extend(self.sequence.to_be_bytes());
@@ -216,14 +216,6 @@ fn check(presence: &Presence) -> Result<(), DatagramError> {
     match checks.into_iter().find(|(_, holds)| !holds) {
         Some((field, _)) => Err(DatagramError::Field(field)),
         None => Ok(()),
-    }
-}
-
-fn kind_code(kind: DatagramKind) -> u8 {
-    match kind {
-        DatagramKind::Announce => 1,
-        DatagramKind::Reply => 2,
-        DatagramKind::Goodbye => 3,
     }
 }
 

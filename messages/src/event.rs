@@ -431,13 +431,13 @@ impl fmt::Display for Why {
             Self::Next { expected } => write!(
                 f,
                 "longest of the remaining tests ({})",
-                Expected(*expected)
+                estimate(*expected)
             ),
             Self::Share { expected } => {
                 write!(
                     f,
                     "its share of the remaining tests ({})",
-                    Expected(*expected)
+                    estimate(*expected)
                 )
             }
             Self::Early(priority) => write!(f, "early, because {priority}"),
@@ -466,15 +466,12 @@ impl fmt::Display for Why {
     }
 }
 
-struct Expected(Option<Duration>);
-
-impl fmt::Display for Expected {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.map(|expected| expected.as_secs_f64()) {
-            None => f.write_str("no estimate"),
-            Some(seconds) if seconds < 0.1 => write!(f, "est. {:.0} ms", seconds * 1000.0),
-            Some(seconds) => write!(f, "est. {seconds:.1} s"),
-        }
+/// Formats a test's estimated duration: `est. 1.5 s`.
+fn estimate(expected: Option<Duration>) -> String {
+    match expected.map(|expected| expected.as_secs_f64()) {
+        None => "no estimate".into(),
+        Some(seconds) if seconds < 0.1 => format!("est. {:.0} ms", seconds * 1000.0),
+        Some(seconds) => format!("est. {seconds:.1} s"),
     }
 }
 

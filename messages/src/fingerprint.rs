@@ -137,24 +137,11 @@ impl FromStr for Fingerprint {
 
     /// Reads all 64 digits, in upper or lower case.
     fn from_str(text: &str) -> Result<Self, FingerprintError> {
-        let malformed = || FingerprintError::Malformed(shortened(text));
-        if text.len() != DIGITS {
-            return Err(malformed());
+        // `blake3::Hash` only serves to decode 32 bytes from hexadecimal.
+        match blake3::Hash::from_hex(text) {
+            Ok(bytes) => Ok(Self(bytes.into())),
+            Err(_) => Err(FingerprintError::Malformed(shortened(text))),
         }
-        let mut bytes = [0; 32];
-        for (byte, digits) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-            let digit = |at: usize| {
-                digits
-                    .get(at)
-                    .and_then(|digit| char::from(*digit).to_digit(16))
-            };
-            let (Some(high), Some(low)) = (digit(0), digit(1)) else {
-                return Err(malformed());
-            };
-            // Both digits are below 16, so the cast is lossless.
-            *byte = (high << 4 | low) as u8;
-        }
-        Ok(Self(bytes))
     }
 }
 

@@ -29,23 +29,7 @@ pub enum Judge {
     },
     /// webkit and inspector: stdout must equal the expected lines. If it contains `==` lines, only
     /// the blocks between them are compared.
-    Lines {
-        /// Whether expected lines starting with `#` are comments (webkit).
-        comments: bool,
-        /// Whether a non-zero exit code fails the test (not before V8 9).
-        exit_code_counts: bool,
-        /// Whether output lines starting with `WARNING: linker:` are ignored (not before V8 9).
-        skip_linker_warnings: bool,
-        /// Whether output lines starting with `###` are ignored (not before V8 6).
-        skip_hashes: bool,
-        /// Whether blank output passes if the exit code is 0 (webkit, V8 10.4).
-        blank_passes: bool,
-        /// Whether the warnings about all unknown flags are ignored, not only about
-        /// `--enable-slow-asserts` (V8 15.6).
-        skip_unknown_flags: bool,
-        /// Whether every block between two `==` lines is compared, not only the first (V8 15.6).
-        every_block: bool,
-    },
+    Lines(LineRules),
     /// stdout must satisfy the CHECK lines of the expected file, as read by LLVM's FileCheck (V8
     /// 13.7 `outproc/filecheck.py`).
     FileCheck {
@@ -155,6 +139,26 @@ pub const COMMENTS_OF: &str = "the comments of ";
 
 /// The maximum size of a diff, in bytes. A longer one is truncated at a line boundary, with a note.
 pub const MAX_DIFFERENCE: usize = 16 << 10;
+
+/// The rules of [`Judge::Lines`], which differ between suites and V8 versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LineRules {
+    /// Whether expected lines starting with `#` are comments (webkit).
+    pub comments: bool,
+    /// Whether a non-zero exit code fails the test (not before V8 9).
+    pub exit_code_counts: bool,
+    /// Whether output lines starting with `WARNING: linker:` are ignored (not before V8 9).
+    pub skip_linker_warnings: bool,
+    /// Whether output lines starting with `###` are ignored (not before V8 6).
+    pub skip_hashes: bool,
+    /// Whether blank output passes if the exit code is 0 (webkit, V8 10.4).
+    pub blank_passes: bool,
+    /// Whether the warnings about all unknown flags are ignored, not only about
+    /// `--enable-slow-asserts` (V8 15.6).
+    pub skip_unknown_flags: bool,
+    /// Whether every block between two `==` lines is compared, not only the first (V8 15.6).
+    pub every_block: bool,
+}
 
 /// What templates can contain and which output lines are ignored: this differs between V8 versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

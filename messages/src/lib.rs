@@ -79,9 +79,9 @@ pub use failure::{Failure, Likeness, Symptoms};
 pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use judge::{
-    Checks, Compare, CompareBy, CrashRule, ExitRule, InlineOutput, Judge, Judgement, Negative,
-    NodeJudge, NodeTemplate, Patterns, Phase, Replacement, SkipRule, Stream, Tap, TemplateRules,
-    Uncaught,
+    Checks, Compare, CompareBy, CrashRule, ExitRule, InlineOutput, Judge, Judgement, LineRules,
+    Negative, NodeJudge, NodeTemplate, Patterns, Phase, Replacement, SkipRule, Stream, Tap,
+    TemplateRules, Uncaught,
 };
 pub use listing::{
     Cases, Entry, Labels, ListCommand, ListOutput, ListRunner, Priority, Skip, SkippedTest,

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
 use crate::name::TestName;
-use crate::output::{Captured, Exit, Memory, Output};
+use crate::output::{Captured, Exit, Output};
 
 /// The tests of a run, implemented by `suites`. The scheduler consumes the entries, and executors
 /// request individual cases. Both are lazy, so tests start running before listing is complete.
@@ -160,15 +160,8 @@ pub struct Unrunnable {
 impl Unrunnable {
     /// The error for an unknown test id.
     pub fn no_such_test(id: CaseId) -> Self {
-        let name = TestName {
-            suite: String::new(),
-            name: String::new(),
-            variant: String::new(),
-            detail: None,
-            is_only_variant: false,
-        };
         Self {
-            name,
+            name: TestName::default(),
             id: id.0.to_string(),
             reason: "there is no such test".into(),
         }
@@ -224,14 +217,7 @@ impl From<ListOutput> for Output {
             timed_out: output.timed_out,
             stdout: Captured::whole(output.stdout),
             stderr: Captured::whole(output.stderr),
-            duration: Duration::ZERO,
-            memory: Memory::default(),
-            left_behind: Vec::new(),
-            started: None,
-            cached: false,
-            warm: false,
-            subtests: None,
-            diagnosis: None,
+            ..Self::default()
         }
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::untrusted::is_harmful;
 
 /// A test's name, as used in reports and on the command line.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TestName {
     /// The suite, such as `mjsunit`.
     pub suite: String,

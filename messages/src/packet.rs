@@ -227,7 +227,7 @@ impl fmt::Display for Engine {
 }
 
 /// A packet whose signature has been verified.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignedPacket {
     /// The key that signed it.
     pub issuer: Fingerprint,
@@ -329,12 +329,6 @@ impl SignedPacket {
             issuer: Fingerprint::from_key(&key),
             content,
         })
-    }
-}
-
-impl fmt::Debug for SignedPacket {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SignedPacket({} of {:?})", self.issuer, self.content)
     }
 }
 

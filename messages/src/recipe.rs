@@ -169,35 +169,33 @@ fn join(
 /// in string literals of old engines.
 pub fn quoted(bytes: &[u8]) -> Cow<'_, [u8]> {
     let special = |&b: &u8| b < 0x20 || b == b'"' || b == b'\\' || b == 0xe2;
-    let Some(first) = bytes.iter().position(special) else {
+    if !bytes.iter().any(special) {
         return Cow::Borrowed(bytes);
-    };
+    }
     let mut out = Vec::with_capacity(bytes.len() + bytes.len() / 8 + 16);
-    out.extend_from_slice(&bytes[..first]);
-    let mut rest = &bytes[first..];
-    while let Some((&byte, after)) = rest.split_first() {
-        let mut taken = 1;
+    let mut rest = bytes;
+    while let Some(at) = rest.iter().position(special) {
+        out.extend_from_slice(&rest[..at]);
+        let byte = rest[at];
+        rest = &rest[at + 1..];
         match byte {
             b'\n' => out.extend_from_slice(b"\\n"),
             b'\r' => out.extend_from_slice(b"\\r"),
             b'"' => out.extend_from_slice(b"\\\""),
             b'\\' => out.extend_from_slice(b"\\\\"),
             0..0x20 => out.extend_from_slice(format!("\\x{byte:02x}").as_bytes()),
-            0xe2 if after.starts_with(b"\x80\xa8") => {
+            0xe2 if rest.starts_with(b"\x80\xa8") => {
                 out.extend_from_slice(b"\\u2028");
-                taken = 3;
+                rest = &rest[2..];
             }
-            0xe2 if after.starts_with(b"\x80\xa9") => {
+            0xe2 if rest.starts_with(b"\x80\xa9") => {
                 out.extend_from_slice(b"\\u2029");
-                taken = 3;
+                rest = &rest[2..];
             }
             byte => out.push(byte),
         }
-        rest = &rest[taken..];
-        let plain = rest.iter().position(special).unwrap_or(rest.len());
-        out.extend_from_slice(&rest[..plain]);
-        rest = &rest[plain..];
     }
+    out.extend_from_slice(rest);
     Cow::Owned(out)
 }
 

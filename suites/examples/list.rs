@@ -58,7 +58,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             Judge::Template {
                 fails, basename, ..
             } => ("template", json!([fails, basename])),
-            Judge::Lines { comments, .. } => ("lines", json!(comments)),
+            Judge::Lines(rules) => ("lines", json!(rules.comments)),
             Judge::Exception {
                 expected,
                 negative,

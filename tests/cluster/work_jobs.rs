@@ -10,7 +10,7 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::port::local::{Answer, Question};
 use flotilla_messages::port::work::{JudgedRun, LeaseUpdate, RemoteEnding, WorkMessage};
-use flotilla_messages::{Arg, Exit, Judge, Outcome, Program};
+use flotilla_messages::{Arg, Exit, Judge, LineRules, Outcome, Program};
 
 use crate::cables::Cable;
 use crate::harness::{Cluster, Polls, serial};
@@ -95,7 +95,7 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
     late.case.timeout = Duration::from_millis(300);
     late.case.term_grace = Some(Duration::from_secs(20));
     let mut differs = lease(2, "differs");
-    differs.case.judge = Judge::Lines {
+    differs.case.judge = Judge::Lines(LineRules {
         comments: false,
         exit_code_counts: true,
         skip_linker_warnings: true,
@@ -103,7 +103,7 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
         skip_unknown_flags: false,
         every_block: false,
         blank_passes: false,
-    };
+    });
     differs.case.expected_file = Some(Arg::Path("test/differs.out".into()));
     client.say(WorkMessage::Assign(vec![late, differs]));
     let endings = client.endings(2).await;

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::SystemTime;
 use std::{fmt, io};
 
 use actix::{Addr, Message, Recipient};
@@ -106,7 +105,7 @@ pub struct GetPortView;
 pub fn port_view(name: &str, listening: &Listening) -> PortView {
     let occupancy = listening.occupancy();
     let view = |refusal: RefusedConnection| RefusalView {
-        time: seconds_since_1970(refusal.time),
+        time: refusal.time,
         address: refusal.address.to_string(),
         key: refusal.peer,
         reason: refusal.end.to_string(),
@@ -118,9 +117,4 @@ pub fn port_view(name: &str, listening: &Listening) -> PortView {
         refused: occupancy.refused,
         refusals: listening.refusals().into_iter().map(view).collect(),
     }
-}
-
-fn seconds_since_1970(time: SystemTime) -> u64 {
-    time.duration_since(SystemTime::UNIX_EPOCH)
-        .map_or(0, |since| since.as_secs())
 }

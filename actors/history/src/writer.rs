@@ -322,12 +322,13 @@ impl HistoryThread {
             }
         }
         if let Err(error) = self.write().and_then(|()| self.write_unrun()) {
-            self.add_notice(format!("results are not saved in the history: {error}"));
+            self.notices
+                .push(format!("results are not saved in the history: {error}"));
         }
         self.prune();
         if self.lost > 0 {
             let lost = self.lost;
-            self.add_notice(format!(
+            self.notices.push(format!(
                 "{lost} results were not saved in the history: its file was locked for too long"
             ));
         }
@@ -352,7 +353,8 @@ impl HistoryThread {
                 // A locked file may become writable later, unlike a newer file or another
                 // program's.
                 self.given_up = !error.is_locked();
-                self.add_notice(format!("the history is not used: {error}"));
+                self.notices
+                    .push(format!("the history is not used: {error}"));
                 LastResults::default()
             }
             Ok(results) => results,
@@ -372,7 +374,7 @@ impl HistoryThread {
         match HistoryDb::move_aside(&self.path) {
             Ok(Some(aside)) => {
                 let name = aside.file_name().unwrap_or_default().display();
-                self.add_notice(format!(
+                self.notices.push(format!(
                     "starting a new history: {error}; the old file is now {name}"
                 ));
             }
@@ -380,7 +382,7 @@ impl HistoryThread {
             Ok(None) => {}
             Err(rename_error) => {
                 self.given_up = true;
-                self.add_notice(format!(
+                self.notices.push(format!(
                     "the history is not used: {error}; cannot rename the file: {rename_error}"
                 ));
             }
@@ -419,7 +421,8 @@ impl HistoryThread {
             Err(error) if error.is_locked() => self.locked = Some(Instant::now()),
             Err(error) => {
                 self.given_up = true;
-                self.add_notice(format!("results are not saved in the history: {error}"));
+                self.notices
+                    .push(format!("results are not saved in the history: {error}"));
             }
         }
     }
@@ -481,10 +484,6 @@ impl HistoryThread {
         {
             log::info!("old results were not removed from the history: {error}");
         }
-    }
-
-    fn add_notice(&mut self, notice: String) {
-        self.notices.push(notice);
     }
 }
 

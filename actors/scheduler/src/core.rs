@@ -43,7 +43,7 @@ use std::time::{Duration, Instant};
 use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
-use flotilla_messages::{CaseId, EventKind, TestName, Times, Why};
+use flotilla_messages::{EventKind, TestName, Times, Why};
 
 use self::assign::{Outbox, Sweeps, taken_back};
 use self::baseline_ok::{BaselineOk, PendingVerdict};
@@ -88,12 +88,6 @@ pub struct SchedulerCore {
     last_lost: Option<String>,
     ending: Ending,
     over: bool,
-}
-
-impl Default for SchedulerCore {
-    fn default() -> Self {
-        Self::new(SchedulerOptions::default())
-    }
 }
 
 impl SchedulerCore {
@@ -499,7 +493,8 @@ impl SchedulerCore {
         }
     }
 
-    /// Gives a test its verdict, unless it already has one.
+    /// Gives a test its verdict, unless it already has one. This is the only place that rejects a
+    /// duplicate result.
     fn verdict(
         &mut self,
         index: Index,
@@ -508,48 +503,21 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        if self.mark_done(index) {
-            self.note_verdict(index, &attempt);
-            let verdict = PendingVerdict {
-                test: self.table.id(index),
-                attempt,
-                earlier,
-                refuted,
-            };
-            self.issue_or_hold_verdict(verdict, effects);
-        }
-    }
-
-    /// Marks a test as done. Returns false if it already was: this is the only place that rejects a
-    /// duplicate result.
-    fn mark_done(&mut self, index: Index) -> bool {
+        let test = self.table.id(index);
         if self.table.is_done(index) {
-            log::warn!("a second result for {:?} is ignored", self.table.id(index));
-            return false;
+            log::warn!("a second result for {test:?} is ignored");
+            return;
         }
         self.table.set_done(index);
         self.withdraw_copies(index);
-        true
-    }
-
-    /// Counts and reports a verdict. Call it once, after [`SchedulerCore::mark_done`] has
-    /// returned true.
-    fn give_verdict(
-        &mut self,
-        test: CaseId,
-        attempt: Attempt,
-        earlier: Vec<Attempt>,
-        refuted: Option<Box<Attempt>>,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.failures
-            .verdict(attempt.as_expected(), !earlier.is_empty());
-        effects.push(Effect::Tell(AggregatorMsg::Verdict {
+        self.note_verdict(index, &attempt);
+        let verdict = PendingVerdict {
             test,
             attempt,
             earlier,
             refuted,
-        }));
+        };
+        self.issue_or_hold_verdict(verdict, effects);
     }
 
     /// Puts a test back in the queue, ahead of all others. The lease counts as an attempt.

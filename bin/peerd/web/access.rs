@@ -24,7 +24,7 @@ use flotilla_sandbox::confine::is_installed;
 use super::page;
 use crate::peerd::cli::WebArgs;
 use crate::peerd::error::{CommandError, MIN_TOKEN_CHARS, ServeError};
-use crate::peerd::online::{Online, OnlineError};
+use crate::peerd::online::Online;
 use crate::peerd::{config, print};
 use flotilla_net::host;
 
@@ -185,7 +185,7 @@ fn random_word() -> Result<String, HomeError> {
 pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let daemon = Online::require(home)?;
     // This request prompts the neighbours to report, so that the page is complete when it opens.
-    daemon.ask(async |client| client.activities().await.map_err(OnlineError::from))?;
+    daemon.ask(async |client| Ok(client.activities().await?))?;
     let mut server = page_address(home, &daemon)?;
     if let Some(port) = args.port {
         server.set_port(port.get());
@@ -228,12 +228,7 @@ fn page_address(home: &Home, daemon: &Online) -> Result<SocketAddr, CommandError
     if let Some(address) = published()? {
         return Ok(address);
     }
-    daemon.ask(async |client| {
-        client
-            .ask(Question::ServePage)
-            .await
-            .map_err(OnlineError::from)
-    })?;
+    daemon.ask(async |client| Ok(client.ask(Question::ServePage).await?))?;
     let asked = Instant::now();
     while asked.elapsed() < MAX_WAIT {
         if let Some(address) = published()? {

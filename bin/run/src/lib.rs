@@ -29,6 +29,7 @@
 //!   suites and programs.
 //! - [`history`] stores test results per configuration, and [`slots`] decides how many tests run
 //!   concurrently.
+//! - [`machines`] has the types with which a run asks about other machines.
 //! - [`linux`] contains everything that involves other machines or the sandbox. A local run needs
 //!   none of it.
 //! - [`mod@plan`] selects and orders the tests.
@@ -56,6 +57,7 @@ pub mod helper_commands;
 pub mod history;
 #[cfg_attr(not(target_os = "linux"), path = "without_linux.rs")]
 pub mod linux;
+pub mod machines;
 pub mod outputs;
 pub mod plan;
 pub mod request;

@@ -47,9 +47,10 @@ pub fn wanted_slots(given: Option<usize>) -> NonZeroUsize {
         .unwrap_or(NonZeroUsize::MIN)
 }
 
-/// The maximum number of file descriptors that one slot needs, and that the rest of the process
-/// needs.
-const DESCRIPTORS: (u64, u64) = (10, 64);
+/// The maximum number of file descriptors that one slot needs.
+const DESCRIPTORS_PER_SLOT: u64 = 10;
+/// The maximum number of file descriptors that the rest of the process needs.
+const FIXED_DESCRIPTORS: u64 = 64;
 
 /// Returns `jobs`, or a smaller number with a warning if there are too few file descriptors. A soft
 /// limit that is too low is first raised, up to the hard limit. Tests inherit the raised limit.
@@ -57,16 +58,16 @@ const DESCRIPTORS: (u64, u64) = (10, 64);
 /// # Errors
 /// [`TooFewDescriptors`] if there are too few even for one slot.
 fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
-    let (per_slot, fixed) = DESCRIPTORS;
     let available = allow_open_files(descriptors_for(jobs.get()));
     let affordable =
-        usize::try_from(available.saturating_sub(fixed) / per_slot).unwrap_or(usize::MAX);
+        usize::try_from(available.saturating_sub(FIXED_DESCRIPTORS) / DESCRIPTORS_PER_SLOT)
+            .unwrap_or(usize::MAX);
     if affordable >= jobs.get() {
         return Ok(jobs);
     }
     let fewer = NonZeroUsize::new(affordable).ok_or(TooFewDescriptors {
         limit: available,
-        needed: fixed + per_slot,
+        needed: descriptors_for(1),
     })?;
     notice!(
         "runner: warning: the limit of {available} open files (ulimit -n) is too low for {jobs} parallel \
@@ -77,6 +78,5 @@ fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
 
 /// Returns the number of descriptors that this process needs with this many slots.
 pub fn descriptors_for(jobs: usize) -> u64 {
-    let (per_slot, fixed) = DESCRIPTORS;
-    fixed.saturating_add(per_slot.saturating_mul(jobs as u64))
+    FIXED_DESCRIPTORS.saturating_add(DESCRIPTORS_PER_SLOT.saturating_mul(jobs as u64))
 }

@@ -14,8 +14,8 @@ use flotilla_messages::{ListRunner, PeerUpdate, Reporter};
 use flotilla_os::process::Launcher;
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
-use flotilla_suites::Products;
 
+use crate::machines::{MachineReport, NetworkNeeds};
 use crate::request::{Environment, Machines, Request};
 
 /// Why there are no peers. Never constructed, because a run that requests peers is rejected
@@ -28,13 +28,6 @@ pub type NoExecutors = Infallible;
 #[derive(Debug, thiserror::Error)]
 #[error("{0} works only on Linux: on this system, all tests run on this machine")]
 pub struct ExecutorsError(pub &'static str);
-
-pub struct NetworkNeeds<'a> {
-    pub request: &'a Request,
-    pub tree: &'a Products,
-    pub slots: usize,
-    pub program: &'a Path,
-}
 
 #[derive(Default)]
 pub struct Network {
@@ -101,18 +94,6 @@ impl Network {
     }
 
     pub async fn close(self) {}
-}
-
-pub struct MachineReport {
-    pub rows: Vec<ExecutorRow>,
-    pub has_unusable: bool,
-}
-
-pub struct ExecutorRow {
-    pub name: String,
-    pub by: &'static str,
-    pub is_used: bool,
-    pub details: String,
 }
 
 pub fn check_machines(_: &NetworkNeeds<'_>) -> Result<MachineReport, ExecutorsError> {

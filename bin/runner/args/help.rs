@@ -54,7 +54,7 @@ pub fn showing_only(command: Command, ids: &[&str]) -> Command {
 
 /// Options that users may expect but this runner lacks (space-separated), each with the alternative
 /// to use.
-const TIPS: [(&str, &str); 11] = [
+const TIPS: [(&str, &str); 13] = [
     ("-q", "--quiet prints only failures and the summary"),
     (
         "--remote-jobs",
@@ -67,6 +67,11 @@ const TIPS: [(&str, &str); 11] = [
     (
         "-k -R --gtest_filter",
         "'runner WORD' runs the tests whose names contain WORD; -E takes an expression",
+    ),
+    ("--engine", "--shell selects the engine to test"),
+    (
+        "--bless --accept",
+        "--update rewrites expected output; --write-expectations records known failures",
     ),
     ("-x", "--fail-fast stops at the first failure"),
     (

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command, CommandFactory, Parser};
+use clap::{ArgMatches, Parser};
 use flotilla_messages::ExitCode;
 use flotilla_report::diff::{Results, ResultsError};
 use flotilla_run::request::{Environment, looks_like_run};
@@ -42,11 +42,6 @@ pub(crate) struct Diff {
 
     #[command(flatten)]
     sandbox: SandboxArgs,
-}
-
-/// Returns the command line of `runner diff`.
-pub fn command() -> Command {
-    Diff::command()
 }
 
 /// Runs the command. Returns the exit code.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Args, Parser, Subcommand};
 use flotilla_messages::ExitCode;
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_report::terminal::Color;
@@ -38,7 +38,7 @@ Exit codes:
 #[command(
     about = "Lists, writes and checks the files that describe how to run test262 and WPT on a shell"
 )]
-struct HostCli {
+pub(super) struct HostCli {
     #[command(subcommand)]
     command: Option<HostCommand>,
     #[command(flatten)]
@@ -126,11 +126,6 @@ pub fn host_file(
     Ok(ShellProbe::host_file(
         engine.options(Default::default(), environment)?,
     )?)
-}
-
-/// Returns the command line of `runner host`.
-pub fn command() -> Command {
-    HostCli::command()
 }
 
 /// Runs the command. Returns the exit code.

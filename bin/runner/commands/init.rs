@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command, CommandFactory, Parser};
+use clap::{ArgMatches, Parser};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, System};
 use flotilla_os::ReadRoot;
@@ -69,11 +69,6 @@ pub(crate) struct InitCommand {
 
     #[command(flatten)]
     sandbox: SandboxArgs,
-}
-
-/// Returns the command line of `runner init`.
-pub fn command() -> Command {
-    InitCommand::command()
 }
 
 /// Runs the command. Returns the exit code.

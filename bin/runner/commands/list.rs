@@ -1,7 +1,7 @@
 //! `--list` and `--cat`: print the tests without running them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
@@ -16,10 +16,10 @@ use flotilla_messages::{
 };
 use flotilla_options::heading;
 use flotilla_report::printable::{for_stdout, printable};
-use flotilla_run::plan::{HeaderParts, PrintedNames, header};
+use flotilla_run::plan::{HeaderParts, header};
 use flotilla_run::request::LastRun;
 use flotilla_run::tree::omitted::REFUSED;
-use flotilla_run::{Intent, Request, plan};
+use flotilla_run::{Intent, Plan, Request, plan};
 use flotilla_suites::{Listed, Products};
 use serde::Serialize;
 
@@ -72,21 +72,12 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
             overview(&header(products, parts), format)
         }
         Listing::Tests { format, is_ordered } => {
-            let keys = plan.rerun.as_ref().map(LastRun::keys);
             let order = if is_ordered {
                 plan.start_order(request)?
             } else {
                 None
             };
-            tests(
-                products,
-                format,
-                Selected {
-                    keys: keys.as_ref(),
-                    names: &plan.names,
-                    order: order.as_deref(),
-                },
-            )
+            tests(&plan, format, order.as_deref())
         }
     };
     printed.map_err(CommandError::List)?;
@@ -181,7 +172,7 @@ impl<'a> ListedJudge<'a> {
                 fails: Some(*fails),
                 ..plain("template")
             },
-            Judge::Lines { .. } => plain("lines"),
+            Judge::Lines(_) => plain("lines"),
             Judge::FileCheck { fails, .. } => Self {
                 fails: *fails,
                 ..plain("filecheck")
@@ -251,28 +242,21 @@ enum Skipped<'a> {
     },
 }
 
-/// The tests to list.
-#[derive(Clone, Copy)]
-struct Selected<'a> {
-    /// If given, only tests that have one of these history keys and are not skipped are listed.
-    keys: Option<&'a HashSet<u64>>,
-    /// The variants to which tests are limited.
-    names: &'a PrintedNames,
-    /// If given, the order of the tests that are not skipped. The others come last.
-    order: Option<&'a [CaseId]>,
-}
-
-/// Prints the tests.
+/// Prints the tests of a plan. If `order` is given, the tests that are not skipped come first, in
+/// that order.
 ///
 /// # Errors
 /// Writing to standard output failed.
-fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Result<()> {
+fn tests(plan: &Plan, format: ListFormat, order: Option<&[CaseId]>) -> io::Result<()> {
+    let tree = &*plan.products;
+    let names = &plan.names;
+    let rerun_keys = plan.rerun.as_ref().map(LastRun::keys);
     let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
     let wanted = |listed: &Listed| {
-        if !selected.names.allow_id(tree, listed.id) {
+        if !names.allow_id(tree, listed.id) {
             return false;
         }
-        let Some(keys) = selected.keys else {
+        let Some(keys) = &rerun_keys else {
             return true;
         };
         let id = match tree.listed_case(listed.id) {
@@ -283,7 +267,7 @@ fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Res
     };
     let mut listing: Box<dyn Iterator<Item = Listed> + Send> =
         Box::new(tree.listing().filter(wanted));
-    if let Some(order) = selected.order {
+    if let Some(order) = order {
         let places: HashMap<CaseId, usize> = order.iter().copied().zip(0..).collect();
         let mut all: Vec<Listed> = listing.collect();
         all.sort_by_cached_key(|listed| places.get(&listed.id).copied().unwrap_or(usize::MAX));

@@ -35,16 +35,16 @@ use crate::manual::{self, CompletionsArgs, ManArgs};
 pub fn command(name: &str) -> Command {
     match name {
         "list" => list::command(),
-        "init" => init::command(),
-        "host" => host::command(),
+        "init" => init::InitCommand::command(),
+        "host" => host::HostCli::command(),
         "why" => why::command(),
         "runs" => runs::command(),
         "history" => history::command(),
         "bisect" => bisect::command(),
-        "diff" => diff::command(),
+        "diff" => diff::Diff::command(),
         "peers" => peers::command(),
         "verify" => verify::command(),
-        "worker" => worker::command(),
+        "worker" => worker::WorkerCommand::command(),
         "shell" => Command::new("shell")
             .about("Runs scripts in the built-in shell: QuickJS with d8's functions"),
         "completions" => {

@@ -177,7 +177,7 @@ fn layers_above(variables: &[Table], options: &Settings) -> Result<Vec<Table>, C
 /// Merges layers, lowest precedence first, and resolves the programs and files that a `runner.toml`
 /// specifies. Paths from the command line and the environment are already absolute.
 fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
-    drop_remote_of_other_servers(&mut layers, SECTION);
+    drop_remote_of_other_servers(&mut layers);
     let Sections {
         runner: mut settings,
     } = merge_layers(SECTIONS, layers)?;
@@ -416,13 +416,12 @@ fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
     which::which(name).ok()
 }
 
-/// Removes `[remote]` from all layers below one that specifies a different server. `section` is the
-/// key that holds a layer's settings.
-fn drop_remote_of_other_servers(layers: &mut [Table], section: &str) {
+/// Removes `[remote]` from all layers below one that specifies a different server.
+fn drop_remote_of_other_servers(layers: &mut [Table]) {
     let mut known = None;
     for at in 0..layers.len() {
         let url = layers[at]
-            .get(section)
+            .get(SECTION)
             .and_then(|settings| settings.get("remote")?.get("url")?.as_str());
         let Some(url) = url.and_then(|url| url.parse::<RemoteUrl>().ok()) else {
             continue;
@@ -432,7 +431,7 @@ fn drop_remote_of_other_servers(layers: &mut [Table], section: &str) {
             .is_some_and(|known| !known.is_same_server(&url))
         {
             for layer in &mut layers[..at] {
-                if let Some(Value::Table(settings)) = layer.get_mut(section) {
+                if let Some(Value::Table(settings)) = layer.get_mut(SECTION) {
                     settings.remove("remote");
                 }
             }
@@ -724,11 +723,11 @@ mod tests {
             ("grpcs://b", false),
         ] {
             let texts = [
-                "s.remote = { url = 'grpcs://a', headers.key = 'secret' }",
-                &format!("s.remote.url = '{url}'"),
+                "runner.remote = { url = 'grpcs://a', headers.key = 'secret' }",
+                &format!("runner.remote.url = '{url}'"),
             ];
             let mut layers = texts.map(|text| text.parse::<Table>().unwrap());
-            drop_remote_of_other_servers(&mut layers, "s");
+            drop_remote_of_other_servers(&mut layers);
             assert_eq!(layers[0].to_string().contains("secret"), is_kept, "{url}");
         }
     }

@@ -27,8 +27,17 @@ pub enum ResolveError {
     SecondCheckout(PathBuf),
     #[error("the root of the checkout now seems to be {}\nhelp: if that is correct, restart runner", .0.display())]
     MovedRoot(PathBuf),
-    #[error(transparent)]
-    Foreign(#[from] ForeignTree),
+    /// A file or directory in the checkout belongs to neither the user nor root.
+    #[error(
+        "cannot use the checkout that was found: {} belongs to another user (uid {uid})\nhelp: if you trust it, pass --root {}",
+        path.display(),
+        String::from_utf8_lossy(&shell_words::word(root))
+    )]
+    Foreign {
+        root: PathBuf,
+        path: PathBuf,
+        uid: u32,
+    },
     #[error(
         "{} leads outside the sandbox\nhelp: to let the tests read it, pass --inputs {}",
         untrusted_text(.path.as_os_str().as_encoded_bytes(), LONG),
@@ -68,7 +77,7 @@ impl ResolveError {
             Self::Config(error) if matches!(**error, ConfigError::OtherOwner { .. }) => {
                 ExitCode::Broken
             }
-            Self::Foreign(_) => ExitCode::Broken,
+            Self::Foreign { .. } => ExitCode::Broken,
             Self::Root(..)
             | Self::NoRoot { .. }
             | Self::NotGoogleTest(_)
@@ -83,20 +92,4 @@ impl ResolveError {
             | Self::NotVerifiable(_) => ExitCode::Usage,
         }
     }
-}
-
-/// A file or directory in the checkout that belongs to neither the user nor root.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "cannot use the checkout that was found: {} belongs to another user (uid {uid})\nhelp: if you trust it, pass --root {}",
-    path.display(),
-    String::from_utf8_lossy(&shell_words::word(root))
-)]
-pub struct ForeignTree {
-    /// The root that was found.
-    pub root: PathBuf,
-    /// The file or directory.
-    pub path: PathBuf,
-    /// The file's owner.
-    pub uid: u32,
 }

@@ -15,7 +15,7 @@ use flotilla_run::request::Environment;
 use flotilla_run::tree::engines::{NotGoogleTest, is_loose_program};
 use flotilla_suites::{Layout, SETTINGS_FILE, find_root, is_google_test, is_test262};
 
-use super::error::{ForeignTree, ResolveError};
+use super::error::ResolveError;
 use crate::runner::args::Args;
 use crate::runner::config::{self, owner};
 
@@ -191,12 +191,12 @@ fn key_paths(root: &Path) -> Vec<PathBuf> {
 /// Checks the owners of the root, its suites and its builds.
 ///
 /// # Errors
-/// [`ForeignTree`] with the first path that belongs to another user.
-fn check_owners(root: &Path) -> Result<(), ForeignTree> {
+/// [`ResolveError::Foreign`] with the first path that belongs to another user.
+fn check_owners(root: &Path) -> Result<(), ResolveError> {
     for path in key_paths(root) {
         if let Some(uid) = owner(&path) {
             let root = root.to_owned();
-            return Err(ForeignTree { root, path, uid });
+            return Err(ResolveError::Foreign { root, path, uid });
         }
     }
     Ok(())

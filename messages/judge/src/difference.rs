@@ -65,10 +65,9 @@ pub fn difference(
                 template::pattern(line, basename, rules).ok()
             })
         }
-        Judge::Lines { .. } => {
-            let rules = lines::Rules::from_judge(judge)?;
-            let wanted: Vec<&[u8]> = lines::expected_lines(expected, rules).collect();
-            let actual = lines::actual_lines(beginning, &wanted, rules)?;
+        Judge::Lines(rules) => {
+            let wanted: Vec<&[u8]> = lines::expected_lines(expected, *rules).collect();
+            let actual = lines::actual_lines(beginning, &wanted, *rules)?;
             DiffInput::by_text(decoded(wanted), decoded(actual))
         }
         Judge::GrokDump => DiffInput::by_text(
@@ -317,7 +316,8 @@ fn prefixed_lines(sign: char, lines: &[Cow<'_, str>], others: &[Cow<'_, str>]) -
 #[cfg(test)]
 mod tests {
     use flotilla_messages::{
-        Captured, Checks, Compare, CrashRule, Exit, ExitRule, Patterns, SkipRule, TemplateRules,
+        Captured, Checks, Compare, CrashRule, Exit, ExitRule, LineRules, Patterns, SkipRule,
+        TemplateRules,
     };
     use proptest::prelude::*;
 
@@ -401,7 +401,7 @@ mod tests {
 
     #[test]
     fn lines_are_those_that_are_compared() {
-        let judge = Judge::Lines {
+        let judge = Judge::Lines(LineRules {
             comments: true,
             exit_code_counts: true,
             skip_linker_warnings: true,
@@ -409,7 +409,7 @@ mod tests {
             skip_unknown_flags: false,
             every_block: false,
             blank_passes: false,
-        };
+        });
         let found = diff(&judge, "** noise\n a \nx\n", "# comment\na\nb\n").unwrap();
         assert!(found.ends_with("@@ -1,2 +1,2 @@\n a\n-b\n+x\n"), "{found}");
         assert_eq!(

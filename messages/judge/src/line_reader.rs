@@ -163,15 +163,14 @@ impl<'a> Comparison<'a> {
         line: &[u8],
         fits: impl FnOnce(&[u8]) -> Result<bool, TemplateError>,
     ) {
+        self.expected_if_no_output = None;
         if self.differs() {
-            self.expected_if_no_output = None;
             return;
         }
         self.number += 1;
         let expected = self.expected.next();
         // An exact comparison sees an empty stream as one empty line. If nothing follows, "no
         // output" is clearer than "line 1 is empty".
-        self.expected_if_no_output = None;
         if self.number == 1 && line.is_empty() {
             self.expected_if_no_output = expected;
         }

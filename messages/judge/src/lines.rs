@@ -1,54 +1,20 @@
 //! Line-by-line comparison with expected output (webkit, inspector): V8 9.2
 //! `outproc.base.ExpectedOutProc`.
 
-use flotilla_messages::Judge;
+use flotilla_messages::LineRules;
 
 use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::CheckResult;
-use crate::text::{same_text, split_lines, strip};
-
-/// The rules that differ between suites and V8 versions.
-#[derive(Clone, Copy)]
-pub(super) struct Rules {
-    pub(super) comments: bool,
-    pub(super) skip_linker_warnings: bool,
-    pub(super) skip_hashes: bool,
-    pub(super) skip_unknown_flags: bool,
-    pub(super) every_block: bool,
-}
-
-impl Rules {
-    /// The rules of [`Judge::Lines`].
-    pub(super) fn from_judge(judge: &Judge) -> Option<Self> {
-        let Judge::Lines {
-            comments,
-            skip_linker_warnings,
-            skip_hashes,
-            skip_unknown_flags,
-            every_block,
-            ..
-        } = *judge
-        else {
-            return None;
-        };
-        Some(Self {
-            comments,
-            skip_linker_warnings,
-            skip_hashes,
-            skip_unknown_flags,
-            every_block,
-        })
-    }
-}
+use crate::text::{is_from_valgrind_or_android, same_text, split_lines, strip};
 
 /// Compares the lines of stdout with the expected ones.
 ///
 /// If `==` lines (printed between the runs of --stress-opt) split the output into blocks, V8
-/// compares only the block between the first two, or with [`Rules::every_block`] every enclosed
-/// block. If there is exactly one such line, it compares nothing.
+/// compares only the block between the first two, or with [`LineRules::every_block`] every
+/// enclosed block. If there is exactly one such line, it compares nothing.
 pub(super) struct BlockLines<'a> {
     expected: &'a [u8],
-    rules: Rules,
+    rules: LineRules,
     /// The number of `==` lines so far.
     separators: usize,
     /// The comparison of the lines since the last `==` line.
@@ -58,7 +24,7 @@ pub(super) struct BlockLines<'a> {
 }
 
 impl<'a> BlockLines<'a> {
-    pub(super) fn new(expected: &'a [u8], rules: Rules) -> Self {
+    pub(super) fn new(expected: &'a [u8], rules: LineRules) -> Self {
         Self {
             expected,
             rules,
@@ -69,7 +35,7 @@ impl<'a> BlockLines<'a> {
     }
 }
 
-fn comparison(expected: &[u8], rules: Rules) -> Comparison<'_> {
+fn comparison(expected: &[u8], rules: LineRules) -> Comparison<'_> {
     Comparison::new(OUTPUT_LABEL, expected_lines(expected, rules))
 }
 
@@ -108,7 +74,7 @@ impl LineJudge for BlockLines<'_> {
 pub(super) fn actual_lines<'a>(
     stdout: &'a [u8],
     expected: &[&[u8]],
-    rules: Rules,
+    rules: LineRules,
 ) -> Option<Vec<&'a [u8]>> {
     let lines: Vec<&[u8]> = split_lines(stdout).collect();
     let mut blocks: Vec<Vec<&[u8]>> = lines
@@ -137,7 +103,7 @@ pub(super) fn actual_lines<'a>(
 }
 
 /// Returns the lines that the output must contain.
-pub(super) fn expected_lines(expected: &[u8], rules: Rules) -> impl Iterator<Item = &[u8]> {
+pub(super) fn expected_lines(expected: &[u8], rules: LineRules) -> impl Iterator<Item = &[u8]> {
     let lines = expected.split(|byte| *byte == b'\n').map(strip);
     lines.filter(move |line| !(line.is_empty() || rules.comments && line.starts_with(b"#")))
 }
@@ -148,11 +114,9 @@ fn is_separator(line: &[u8]) -> bool {
 
 /// Whether a line of output is excluded from the comparison: empty lines, and those that valgrind,
 /// Android and d8 add.
-fn is_ignored(line: &[u8], rules: Rules) -> bool {
+fn is_ignored(line: &[u8], rules: LineRules) -> bool {
     line.is_empty()
-        || ["==", "**", "ANDROID"]
-            .iter()
-            .any(|prefix| line.starts_with(prefix.as_bytes()))
+        || is_from_valgrind_or_android(line)
         || rules.skip_hashes && line.starts_with(b"###")
         || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
         || rules.skip_unknown_flags && line.starts_with(b"Warning: unknown flag")
@@ -165,12 +129,14 @@ mod tests {
     use super::*;
     use crate::line_reader::{LineEnds, LineReader};
 
-    const RULES: Rules = Rules {
+    const RULES: LineRules = LineRules {
         comments: true,
         skip_linker_warnings: true,
         skip_hashes: true,
         skip_unknown_flags: false,
         every_block: false,
+        exit_code_counts: true,
+        blank_passes: false,
     };
 
     fn difference(stdout: &str, expected: &str) -> Option<String> {
@@ -206,7 +172,7 @@ mod tests {
 
     #[test]
     fn newer_trees_compare_every_block_and_ignore_all_unknown_flags() {
-        let rules = Rules {
+        let rules = LineRules {
             skip_unknown_flags: true,
             every_block: true,
             ..RULES

@@ -198,10 +198,7 @@ pub(super) fn line_reader<'a>(
         Judge::Template {
             basename, rules, ..
         } => Box::new(template::TemplateLines::new(expected, basename, rules)),
-        Judge::Lines { .. } => Box::new(lines::BlockLines::new(
-            expected,
-            lines::Rules::from_judge(judge)?,
-        )),
+        Judge::Lines(rules) => Box::new(lines::BlockLines::new(expected, *rules)),
         Judge::GrokDump => Box::new(grokdump::DumpLines::new(expected)),
         Judge::PlausibleGrokDump => Box::<grokdump::LineCount>::default(),
         Judge::Test262 {

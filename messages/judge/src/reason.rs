@@ -9,7 +9,7 @@ use std::slice;
 use std::sync::LazyLock;
 
 use flotilla_messages::untrusted::untrusted_text;
-use flotilla_messages::{Judge, Output, Reason, SourceLine, TestCase};
+use flotilla_messages::{Judge, LineRules, Output, Reason, SourceLine, TestCase};
 use regex::bytes::Captures;
 
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
@@ -110,7 +110,7 @@ impl FailedAttempt<'_> {
     /// Whether an assertion in the output would be more informative than the judge's explanation.
     /// webkit tests print failed assertions and continue, so the judge only sees a differing line.
     fn is_unexplained(&self) -> bool {
-        self.is_bare_exit() || matches!(self.case.judge, Judge::Lines { .. })
+        self.is_bare_exit() || matches!(self.case.judge, Judge::Lines(_))
     }
 
     /// Returns the error that terminated the test, or else the first non-fatal assertion failure.
@@ -248,7 +248,7 @@ impl FailedAttempt<'_> {
         // The diff's line numbers only count the lines that the judge compares.
         let skips_comments = matches!(
             self.case.judge,
-            Judge::Template { .. } | Judge::Lines { comments: true, .. }
+            Judge::Template { .. } | Judge::Lines(LineRules { comments: true, .. })
         );
         let is_compared =
             |text: &str| !(skips_comments && (text.trim().is_empty() || text.starts_with('#')));

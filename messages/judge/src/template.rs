@@ -7,7 +7,7 @@ use regex::Regex;
 use crate::judging::exit_failure;
 use crate::line_reader::{Comparison, LineJudge, OUTPUT_LABEL};
 use crate::printed::{CheckResult, TooLong};
-use crate::text::{quoted, rstrip, strip};
+use crate::text::{is_from_valgrind_or_android, quoted, rstrip, strip};
 
 /// Why a line of a template cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -148,9 +148,7 @@ pub(super) fn interpolate(line: &str, basename: &str) -> Result<String, Template
 /// and Android add.
 pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
     strip(line).is_empty()
-        || ["==", "**", "ANDROID"]
-            .iter()
-            .any(|prefix| line.starts_with(prefix.as_bytes()))
+        || is_from_valgrind_or_android(line)
         || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
         || rules
             .ignored_lines

@@ -80,6 +80,7 @@ enum ShellReport {
 struct ReportedError {
     kind: String,
     phase: Option<Phase>,
+    /// The line of the report, from the error's name on, shortened for display.
     line: String,
     /// Whether the error's name had the [`ERROR_TAG`] prefix.
     is_tagged: bool,
@@ -94,16 +95,11 @@ pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), HostPatternError> {
     if let Some(phases) = &uncaught.phases {
         phase_from_patterns(phases, "", &regexes)?;
     }
-    let has_type = regexes
-        .get(&uncaught.pattern, Anchors::Text)?
-        .capture_names()
-        .flatten()
-        .any(|name| name == "type");
-    if has_type {
-        Ok(())
-    } else {
-        Err(HostPatternError::NoTypeGroup)
+    let pattern = regexes.get(&uncaught.pattern, Anchors::Text)?;
+    if !pattern.capture_names().any(|name| name == Some("type")) {
+        return Err(HostPatternError::NoTypeGroup);
     }
+    Ok(())
 }
 
 /// The phase of an error, if its report shows it.
@@ -144,7 +140,7 @@ fn find_report<'t>(
 
 fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> Option<ShellReport> {
     let First { captures, text } = found;
-    let line_at = |start: usize| text[start..].lines().next().unwrap_or_default().to_owned();
+    let line_at = |start: usize| shortened(text[start..].lines().next().unwrap_or_default());
     if let Some(kind) = captures.name("type") {
         // A group such as `[^:\n]*` also captures the CR of a CR LF, so strip it.
         let name = kind.as_str().trim_end_matches('\r');
@@ -229,9 +225,9 @@ pub(super) fn failure<'t>(
             "expected a {kind}, but the output reports no error ({ended})"
         )),
         (None, Some(found)) if matches!(exit, Exit::Code(_)) => {
-            Some(format!("uncaught {}", shortened(&found.line)))
+            Some(format!("uncaught {}", found.line))
         }
-        (None, Some(found)) => Some(format!("uncaught {} ({ended})", shortened(&found.line))),
+        (None, Some(found)) => Some(format!("uncaught {} ({ended})", found.line)),
         (None, None) => Some(ended),
     })
 }
@@ -269,7 +265,7 @@ pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> CheckResult {
 
 /// Describes an error thrown before the harness finished loading.
 fn describe_harness_error(found: &ReportedError, harness: HarnessReport) -> String {
-    let line = shortened(&found.line);
+    let line = &found.line;
     let is_from_parser = found.kind == SYNTAX_ERROR && found.phase != Some(Phase::Runtime);
     if harness == HarnessReport::Joined && is_from_parser {
         format!("the test does not parse, in one file with its harness: {line}")
@@ -289,7 +285,7 @@ fn mismatch(
     if found.kind != *kind {
         return Some(format!(
             "uncaught {}, expected a {kind} (phase {phase})",
-            shortened(&found.line)
+            found.line
         ));
     }
     // If the harness and test are one program, the harness's marker proves that both were parsed,
@@ -298,14 +294,14 @@ fn mismatch(
     match found.phase {
         None if *phase == Phase::Runtime && may_be_from_parser => Some(format!(
             "expected a {kind} (phase {phase}), but nothing shows that code was running: {}",
-            shortened(&found.line)
+            found.line
         )),
         Some(other) if other != *phase => Some(format!(
             "the {kind} was thrown in phase {other}, expected phase {phase}"
         )),
         _ if uncaught.tagged && !found.is_tagged => Some(format!(
             "expected a {kind}, but the uncaught value only looks like one: {}",
-            shortened(&found.line)
+            found.line
         )),
         _ => None,
     }

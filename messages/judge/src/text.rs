@@ -55,6 +55,11 @@ pub(super) fn same_text(one: &[u8], other: &[u8]) -> bool {
     one == other || String::from_utf8_lossy(one) == String::from_utf8_lossy(other)
 }
 
+/// Whether valgrind or Android added this line to a test's output.
+pub(super) fn is_from_valgrind_or_android(line: &[u8]) -> bool {
+    line.starts_with(b"==") || line.starts_with(b"**") || line.starts_with(b"ANDROID")
+}
+
 /// The replacement for `$` in patterns that match output.
 const ANY_LINE_END: &str = "(?:(?R:$)|$)";
 

@@ -98,20 +98,14 @@ impl<P: Paths> AsText<P> {
 
 /// Encodes a path as a string.
 pub fn text(path: &Path) -> String {
-    match path.to_str() {
-        Some(text) => text.to_owned(),
-        None => {
-            let digits = path
-                .as_os_str()
-                .as_encoded_bytes()
-                .iter()
-                .map(|byte| format!("{byte:02x}"));
-            HEX_PREFIX
-                .chars()
-                .chain(digits.collect::<String>().chars())
-                .collect()
-        }
+    if let Some(text) = path.to_str() {
+        return text.to_owned();
     }
+    let mut text = HEX_PREFIX.to_owned();
+    for byte in path.as_os_str().as_encoded_bytes() {
+        text.push_str(&format!("{byte:02x}"));
+    }
+    text
 }
 
 /// The reverse of [`text`]; `None` if the hexadecimal digits are not valid.

@@ -82,9 +82,6 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The number of hexadecimal digits in a digest.
-const DIGITS: usize = 2 * Digest::SIZE;
-
 /// The BLAKE3 digest of a blob's bytes, which identifies the blob everywhere.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -147,7 +144,7 @@ impl Hasher {
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&blake3::Hash::from_bytes(self.0).to_hex())
     }
 }
 
@@ -163,17 +160,11 @@ impl FromStr for Digest {
     /// Accepts exactly what [`Display`](fmt::Display) writes, so that a digest has only one name on
     /// disk.
     fn from_str(text: &str) -> Result<Self, DigestError> {
-        let value = |digit: u8| match digit {
-            b'0'..=b'9' => Ok(digit - b'0'),
-            b'a'..=b'f' => Ok(digit - b'a' + 10),
-            _ => Err(DigestError),
-        };
-        let digits: &[u8; DIGITS] = text.as_bytes().try_into().map_err(|_| DigestError)?;
-        let mut bytes = [0; Self::SIZE];
-        for (byte, pair) in bytes.iter_mut().zip(digits.as_chunks::<2>().0) {
-            *byte = (value(pair[0])? << 4) | value(pair[1])?;
+        if text.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            return Err(DigestError);
         }
-        Ok(Self(bytes))
+        let hash = blake3::Hash::from_hex(text).map_err(|_| DigestError)?;
+        Ok(Self(hash.into()))
     }
 }
 

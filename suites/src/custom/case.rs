@@ -10,57 +10,33 @@ use flotilla_messages::{
     Program, Replacement, Tap, TestCase,
 };
 
-use super::config::{CustomKind, JudgeConfig};
+use super::config::JudgeConfig;
 use super::directives::CustomDirectives;
 use super::find::{CustomTest, RUN_DISABLED, is_disabled};
 use super::golden::CommentExpectations;
 use super::loader::{FILE, may_exist};
 use super::records::{Start, path_arg};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
-use super::template::{Placeholder, SuiteValues, Template, Values, no_value_message};
+use super::template::{Placeholder, Template, Values, no_value_message};
 use crate::expectations::Outcomes;
 use crate::kind::{
     CaseContext, FileError, KindFlags, PreparedTest, Source, SuiteKind, TestError, TestFlags,
     TestKey,
 };
 use crate::kit::error::ReadError;
-use crate::kit::text_arg;
 use crate::syntax::frontmatter;
 use crate::syntax::frontmatter::Quirks;
 
-/// The placeholder values for one test's command.
-struct TestValues<'a> {
-    places: &'a SuiteValues,
-    file: Option<&'a Arg>,
-    name: &'a str,
-    flags: Vec<Arg>,
-    files: Vec<Arg>,
-    seed: i64,
-}
-
-impl Values for TestValues<'_> {
-    fn root(&self) -> &Path {
-        self.places.root()
-    }
-
-    fn list(&self, placeholder: Placeholder) -> Vec<Arg> {
-        match placeholder {
-            Placeholder::Flags => self.flags.clone(),
-            _ => self.files.clone(),
+impl Values {
+    /// Returns a suite's values with the name and the file of one of its tests.
+    fn of_test(&self, test: &CustomTest) -> Self {
+        Self {
+            file: test.file.clone(),
+            name: test.name.clone(),
+            ..self.clone()
         }
     }
 
-    fn one(&self, placeholder: Placeholder) -> Option<Arg> {
-        match placeholder {
-            Placeholder::File => self.file.cloned(),
-            Placeholder::Name => Some(text_arg(self.name)),
-            Placeholder::Seed => Some(Arg::Text(self.seed.to_string())),
-            _ => self.places.one(placeholder),
-        }
-    }
-}
-
-impl TestValues<'_> {
     /// Expands a template that consists of a single argument.
     fn path(&self, template: &Template) -> Result<Option<Arg>, TestError> {
         let words = template.fill(self).map_err(no_value_message)?;
@@ -83,7 +59,7 @@ impl TestValues<'_> {
 /// Returns the file to use as a test's standard input, if the suite configures one and it exists.
 pub fn input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
     let file = named_input(suite, test)?;
-    may_exist(Path::new(&file.resolve(suite.places.root()))).then_some(file)
+    may_exist(Path::new(&file.resolve(suite.run.root()))).then_some(file)
 }
 
 /// Returns the standard input files that are configured but do not exist, relative to the root.
@@ -97,16 +73,9 @@ pub fn absent_inputs(suite: &CustomSuite) -> Vec<PathBuf> {
 }
 
 fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
-    let values = TestValues {
-        places: &suite.places,
-        file: test.file.as_ref(),
-        name: &test.name,
-        flags: Vec::new(),
-        files: Vec::new(),
-        seed: 0,
-    };
+    let stdin = suite.config.stdin.as_ref()?;
     // Every placeholder that is allowed in `stdin` always has a value.
-    values.path(suite.config.stdin.as_ref()?).ok()?
+    suite.places.of_test(test).path(stdin).ok()?
 }
 
 /// A test of a custom suite whose source has been read.
@@ -159,8 +128,6 @@ impl CustomPrepared {
     /// Returns all of the test's flags, in command-line order.
     fn flags(&self, context: &CaseContext<'_>) -> Vec<String> {
         let config = &self.suite.config;
-        let disabled =
-            matches!(config.kind, CustomKind::GoogleTest { .. }) && is_disabled(&context.name.name);
         // In most programs later flags override earlier ones, so the extra flags of the command
         // line come last.
         let mut flags = [
@@ -171,7 +138,7 @@ impl CustomPrepared {
             &context.run.build.extra_flags,
         ]
         .concat();
-        if disabled {
+        if config.is_google_test() && is_disabled(&context.name.name) {
             flags.push(RUN_DISABLED.into());
         }
         flags
@@ -289,7 +256,7 @@ impl PreparedTest for CustomPrepared {
     fn case(&self, mut context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
         let config = &suite.config;
-        let root = suite.places.root();
+        let root = suite.run.root();
         let test = suite.test(self.key).ok_or(FileError::NoSuchTest)?;
         // A test that is skipped before its variants are expanded is listed with its first record.
         let mut records = test.records.iter();
@@ -301,13 +268,12 @@ impl PreparedTest for CustomPrepared {
         }
 
         let named_file = |file: &String| suite.test_dir.arg_normalized(root, file);
-        let values = TestValues {
-            places: &suite.places,
-            file: test.file.as_ref(),
-            name: &test.name,
+        let seed = context.run.options.random_seed;
+        let values = Values {
             flags: self.flags(&context).into_iter().map(Arg::Text).collect(),
             files: self.directives.files.iter().map(named_file).collect(),
-            seed: context.run.options.random_seed,
+            seed: seed.to_string(),
+            ..suite.places.of_test(test)
         };
         let (command, replacements) = self.overridden(test);
         let mut start = Start {
@@ -317,7 +283,8 @@ impl PreparedTest for CustomPrepared {
             env: config.env.clone(),
             process: ProcessSetup {
                 input: input(suite, test),
-                ..config.process.clone()
+                fresh_dir: config.fresh_dir,
+                ..ProcessSetup::default()
             },
             timeout: config.timeout,
         };
@@ -353,7 +320,7 @@ impl PreparedTest for CustomPrepared {
                 root: root.join("").display().to_string(),
             }));
         }
-        if matches!(config.kind, CustomKind::GoogleTest { .. }) {
+        if config.is_google_test() {
             checks = flotilla_judge::with_google_test(checks, &test.name);
         }
         let expected_file = match &judge.expected {
@@ -393,7 +360,7 @@ impl PreparedTest for CustomPrepared {
             slow,
             setup: suite.setup.clone().map(Box::new),
             service: suite.service.clone().map(Box::new),
-            random_seed: command.args.has(Placeholder::Seed).then_some(values.seed),
+            random_seed: command.args.has(Placeholder::Seed).then_some(seed),
             ..case
         })
     }

@@ -5,8 +5,8 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::{
-    Compare, CompareBy, CrashRule, ExitRule, Patterns, ProcessSetup, Replacement, Service,
-    SkipRule, Stream, Streams,
+    Compare, CompareBy, CrashRule, ExitRule, Patterns, Replacement, Service, SkipRule, Stream,
+    Streams,
 };
 use toml::Spanned;
 
@@ -31,8 +31,8 @@ pub struct Config {
     pub command: Template,
     /// The path of the file to use as a test's standard input.
     pub stdin: Option<Template>,
-    /// How each test's process is set up, apart from its standard input.
-    pub process: ProcessSetup,
+    /// Whether each test runs in its own empty directory.
+    pub fresh_dir: bool,
     /// The `[[override]]` tables.
     pub overrides: Vec<Override>,
     /// The directory of the tests, relative to the suite's directory.
@@ -273,6 +273,11 @@ impl Config {
         matches!(&self.kind, CustomKind::Files { include, exclude, .. } if include.is_match(path) && !exclude.is_match(path))
     }
 
+    /// Whether a GoogleTest binary lists the tests.
+    pub fn is_google_test(&self) -> bool {
+        matches!(self.kind, CustomKind::GoogleTest { .. })
+    }
+
     /// Whether the list command prints records.
     pub fn has_records(&self) -> bool {
         matches!(self.kind, CustomKind::List { records: true, .. })
@@ -434,10 +439,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         kind,
         command,
         stdin,
-        process: ProcessSetup {
-            fresh_dir: raw.fresh_dir,
-            ..ProcessSetup::default()
-        },
+        fresh_dir: raw.fresh_dir,
         overrides,
         dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags,
@@ -804,7 +806,7 @@ pub fn parse_path(
 ///
 /// # Errors
 /// An invalid regular expression, with its position.
-pub fn patterns(required: &OneOrMany, forbidden: &OneOrMany) -> Result<Patterns, Problem> {
+fn patterns(required: &OneOrMany, forbidden: &OneOrMany) -> Result<Patterns, Problem> {
     Ok(Patterns {
         required: expressions(required)?,
         forbidden: expressions(forbidden)?,
@@ -815,7 +817,7 @@ pub fn patterns(required: &OneOrMany, forbidden: &OneOrMany) -> Result<Patterns,
 ///
 /// # Errors
 /// A regular expression is invalid or matches any text. The error includes its position.
-pub fn expressions(value: &OneOrMany) -> Result<Vec<String>, Problem> {
+fn expressions(value: &OneOrMany) -> Result<Vec<String>, Problem> {
     value.texts.iter().map(expression).collect()
 }
 

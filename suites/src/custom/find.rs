@@ -10,7 +10,7 @@ use super::config::{Config, CustomKind};
 use super::loader::{CustomOpening, FILE};
 use super::patterns::FilePatterns;
 use super::records::{RecordRef, Records};
-use super::template::{Placeholder, Template, Values};
+use super::template::{Placeholder, Template};
 use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
 use crate::files::binary;
 use crate::files::binary::ListingCommand;
@@ -136,12 +136,12 @@ impl CustomOpening<'_> {
     /// Expands a list command into its arguments. The program is resolved in the same way as a
     /// test's program.
     fn words(&self, template: &Template) -> Result<Vec<OsString>, OpenError> {
-        let (first, rest) = template.clone().split_first();
+        let (first, rest) = template.split_first();
         let nothing = |placeholder| self.no_value(placeholder);
         let program = self.program(&first).map_err(nothing)?.into_path();
         let program = program.ok_or_else(|| nothing(Placeholder::Shell))?;
         let rest = rest.fill(&self.places).map_err(nothing)?;
-        let root = self.places.root();
+        let root = self.run.root();
         Ok(std::iter::once(&program)
             .chain(&rest)
             .map(|arg| arg.resolve(root))
@@ -156,7 +156,7 @@ impl CustomOpening<'_> {
         run: impl FnOnce(ListingCommand, &Listings) -> Result<T, ListError>,
     ) -> Result<T, OpenError> {
         let Config { env, unset_env, .. } = &self.config;
-        let command = shell_words::command_in(self.places.root(), env, unset_env, &argv);
+        let command = shell_words::command_in(self.run.root(), env, unset_env, &argv);
         let list_command = ListingCommand {
             argv,
             env: env.clone(),
@@ -245,7 +245,7 @@ impl CustomOpening<'_> {
         }
         if found.listed.is_empty() {
             return Err(self.refuse(format!(
-                "no test files found in {}",
+                "no test files found in {}\nhelp: check the patterns in `files` and `exclude`",
                 self.test_dir.path().display()
             )));
         }

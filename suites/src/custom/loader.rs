@@ -12,14 +12,12 @@ use super::binary::BinarySuite;
 use super::config::{Config, CustomKind, SUITE_PLACEHOLDERS, parse_command};
 use super::find::{FoundTests, stem};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
-use super::template::{Placeholder, SuiteValues, Template, no_value_message};
+use super::template::{Placeholder, Template, Values, no_value_message};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
 use crate::files::select::{NameFilter, Pattern};
 use crate::files::{entries, read};
-use crate::kind::{
-    Candidate, Loader, Open, OpenContext, Opened, RunFacts, TypedPath, VariantChoice, program_at,
-};
+use crate::kind::{Candidate, Loader, Open, OpenContext, Opened, RunFacts, TypedPath, program_at};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::Place;
 use crate::kit::{text_arg, unique};
@@ -81,7 +79,7 @@ fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
 
 impl Loader for CustomLoader {
     fn recognizes(&self, dir: &Path, name: &str) -> bool {
-        self.binary(name).is_some() || has_file(dir)
+        self.binary(name).is_some() || may_exist(&dir.join(FILE))
     }
 
     fn pattern(
@@ -135,24 +133,47 @@ impl Loader for CustomLoader {
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+        let run = &self.run;
+        let root = run.root();
         let binary = self.binary(name);
         let (config, text) = match binary {
-            Some(binary) => binary.config(self.run.root())?,
-            None => config(self.run.root(), &dir)?,
+            Some(binary) => binary.config(root)?,
+            None => config(root, &dir)?,
         };
         let dir = binary.map_or(dir, |binary| binary.dir().to_owned());
+        let suite_dir = Place::new(root, &dir);
+        let test_dir = Place::new(root, &suite_dir.join(&config.dir));
+
+        let below = |path: &Path| Arg::below(root, &normalize(path));
+        let places = Values {
+            root: root.clone(),
+            suite: below(suite_dir.path()),
+            dir: below(test_dir.path()),
+            build: run.custom_build_dir().as_deref().map(below),
+            shell: run.engine().into_path(),
+            program: None,
+            file: Some(text_arg("")),
+            name: String::new(),
+            seed: String::new(),
+            flags: Vec::new(),
+            files: Vec::new(),
+        };
         Ok(Candidate {
             name: name.to_owned(),
+            dir,
             needs_build: config.needs_build(),
             forced_variant: None,
-            open: Box::new(CustomOpening::new(
-                &self.run,
-                name,
-                &dir,
-                (config, text),
-                binary.is_none(),
-            )),
-            dir,
+            open: Box::new(CustomOpening {
+                run,
+                name: name.into(),
+                dir: suite_dir,
+                test_dir,
+                config,
+                places,
+                text,
+                has_directory: binary.is_none(),
+                found: None,
+            }),
         })
     }
 }
@@ -165,11 +186,6 @@ pub fn is_suite(dir: &Path, _name: &str) -> bool {
 
 /// The file that makes a directory a custom suite.
 pub const FILE: &str = "suite.toml";
-
-/// Returns whether a directory contains a [`FILE`], as determined by [`may_exist`].
-pub fn has_file(dir: &Path) -> bool {
-    may_exist(&dir.join(FILE))
-}
 
 /// Returns false only if a file is known not to exist. An inaccessible path, or one that is not a
 /// readable file, is treated as existing so that reading it reports the error.
@@ -192,7 +208,7 @@ pub struct CustomOpening<'a> {
     /// The suite's `suite.toml`.
     pub config: Config,
     /// The values of placeholders.
-    pub places: SuiteValues,
+    pub places: Values,
     /// The text of the `suite.toml`.
     text: String,
     /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not: it is
@@ -202,39 +218,7 @@ pub struct CustomOpening<'a> {
     found: Option<FoundTests>,
 }
 
-impl<'a> CustomOpening<'a> {
-    fn new(
-        run: &'a Arc<RunFacts>,
-        name: &str,
-        dir: &Path,
-        (config, text): (Config, String),
-        has_directory: bool,
-    ) -> Self {
-        let root = run.root();
-        let below = |path: &Path| Arg::below(root, &normalize(path));
-        let dir = Place::new(root, dir);
-        let test_dir = Place::new(root, &dir.join(&config.dir));
-        let places = SuiteValues {
-            root: root.clone(),
-            suite: below(dir.path()),
-            dir: below(test_dir.path()),
-            build: run.custom_build_dir().as_deref().map(below),
-            shell: run.engine().into_path(),
-            program: None,
-        };
-        Self {
-            run,
-            name: name.into(),
-            dir,
-            test_dir,
-            config,
-            places,
-            text,
-            has_directory,
-            found: None,
-        }
-    }
-
+impl CustomOpening<'_> {
     /// Returns the error for a `suite.toml` that is inconsistent with the files in the tree.
     pub fn refuse(&self, reason: String) -> OpenError {
         OpenError::Suite {
@@ -341,13 +325,13 @@ impl Open for CustomOpening<'_> {
 
         let status = self.status(opening.reading)?;
         let naming = || Naming::Within(self.name.clone());
-        let setup = config.setup.clone().map(|setup| self.setup(setup));
+        let setup = config.setup.as_ref().map(|setup| self.setup(setup));
         let setup = setup.transpose().map_err(no_value)?;
         let service = self.service().map_err(no_value)?;
         let of_tests = |text: &str, command: &OneOrMany| {
             let at = command.start();
             let template = parse_command(text, command, SUITE_PLACEHOLDERS)?;
-            let setup = self.setup(template);
+            let setup = self.setup(&template);
             setup.map_err(|placeholder| Problem::new(at, no_value_message(placeholder)))
         };
         let tables = table::entries(
@@ -358,15 +342,15 @@ impl Open for CustomOpening<'_> {
             opening.reading,
             &|command| of_tests(text, command),
         );
-        let tables = tables.map_err(|problem| problem.located(&file, text))?;
-        let expect_file = self.expect_file(naming(), opening.reading, &of_tests)?;
-        let own = [&tables]
-            .into_iter()
-            .chain(&expect_file)
-            .flat_map(|file| &file.entries);
+        let mut own_files = vec![tables.map_err(|problem| problem.located(&file, text))?];
+        own_files.extend(self.expect_file(naming(), opening.reading, &of_tests)?);
+        let mut own = own_files.iter().flat_map(|file| &file.entries);
         let setups = setup
             .iter()
-            .chain(own.filter_map(|entry| entry.settings.setup.as_ref()))
+            .chain(
+                own.clone()
+                    .filter_map(|entry| entry.settings.setup.as_ref()),
+            )
             .chain(service.as_ref().map(|service| &service.command))
             .cloned()
             .collect();
@@ -389,10 +373,6 @@ impl Open for CustomOpening<'_> {
                 self.name
             ));
         }
-        let mut own = tables
-            .entries
-            .iter()
-            .chain(expect_file.iter().flat_map(|file| &file.entries));
         if records.lacks_flags
             && (!config.flags.is_empty() || own.any(|entry| !entry.flags.is_empty()))
         {
@@ -403,16 +383,17 @@ impl Open for CustomOpening<'_> {
         }
         if opening.is_whole {
             let names = listed.iter().map(|test| test.name.as_str());
-            let files = std::iter::once(&tables).chain(&expect_file);
-            warnings.extend(files.flat_map(|file| file.unmatched(&self.name, names.clone())));
+            for file in &own_files {
+                warnings.extend(file.unmatched(&self.name, names.clone()));
+            }
         }
         let mut of_records = EntryFile::new(&file, naming());
         of_records.entries = std::mem::take(&mut records.entries);
         of_records.resolve_variants(opening.reading.selected);
         let more = disabled
             .into_iter()
-            .chain([of_records, tables])
-            .chain(expect_file)
+            .chain([of_records])
+            .chain(own_files)
             .collect();
         // If the command passes the engine to another program, the engine is needed as well.
         let mut commands = std::iter::once(&command).chain(override_commands.iter().flatten());
@@ -425,13 +406,6 @@ impl Open for CustomOpening<'_> {
         };
         let engine = passes_engine.then(|| self.run.engine());
         let suite = CustomSuite {
-            probe: matches!(config.kind, CustomKind::GoogleTest { .. })
-                .then_some("--gtest_list_tests"),
-            variants: if config.variants {
-                VariantChoice::default()
-            } else {
-                VariantChoice::only_default()
-            },
             command,
             override_commands,
             engine,
@@ -467,7 +441,7 @@ impl CustomOpening<'_> {
     /// # Errors
     /// A placeholder without a value.
     fn command(&self, command: &Template) -> Result<TestCommand, Placeholder> {
-        let (first, args) = command.clone().split_first();
+        let (first, args) = command.split_first();
         // Fail early: a suite-level placeholder without a value here has no value for any test.
         args.fill(&self.places)?;
         let program = if first.varies_by_test() {
@@ -482,7 +456,7 @@ impl CustomOpening<'_> {
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn setup(&self, command: Template) -> Result<SetupCommand, Placeholder> {
+    fn setup(&self, command: &Template) -> Result<SetupCommand, Placeholder> {
         let config = &self.config;
         let (first, rest) = command.split_first();
         Ok(SetupCommand {
@@ -499,10 +473,10 @@ impl CustomOpening<'_> {
     /// # Errors
     /// A placeholder without a value.
     fn service(&self) -> Result<Option<Service>, Placeholder> {
-        let Some((template, ports)) = self.config.service.clone() else {
+        let Some((template, ports)) = &self.config.service else {
             return Ok(None);
         };
-        let (first, _) = template.clone().split_first();
+        let (first, _) = template.split_first();
         let mut command = self.setup(template)?;
         // A server depends on its machine's libraries, so keep the bare name rather than shipping
         // the binary like an engine.
@@ -514,7 +488,7 @@ impl CustomOpening<'_> {
         }
         Ok(Some(Service {
             command,
-            ports,
+            ports: *ports,
             file: None,
             has_certificate: false,
             request: None,

@@ -11,7 +11,7 @@ use super::case::{CustomPrepared, absent_inputs, input};
 use super::config::{Config, Override};
 use super::find::CustomTest;
 use super::records::{RecordRef, Records};
-use super::template::{Placeholder, SuiteValues, Template, Values};
+use super::template::{Placeholder, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
     EMPTY_SCRIPT, Engine, Layout, LocalOnly, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
@@ -27,7 +27,7 @@ pub struct CustomSuite {
     /// The contents of the `suite.toml`.
     pub config: Config,
     /// The values of placeholders that all tests share.
-    pub places: SuiteValues,
+    pub places: Values,
     /// The suite's directory.
     pub dir: Place,
     /// The directory of the tests.
@@ -44,16 +44,12 @@ pub struct CustomSuite {
     pub override_commands: Vec<Option<TestCommand>>,
     /// The engine, if it is passed to another program as an argument.
     pub engine: Option<Program>,
-    /// The argument used to check that the program starts on another machine, if there is one.
-    pub probe: Option<&'static str>,
     /// The command that prepares a machine for the tests, unless a test has its own.
     pub setup: Option<SetupCommand>,
     /// The server that the tests need.
     pub service: Option<Service>,
     /// All setup commands of the suite, and the command of its service.
     pub setups: Vec<SetupCommand>,
-    /// The variants that the tests run in.
-    pub variants: VariantChoice,
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
     /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not.
@@ -109,7 +105,7 @@ impl CustomSuite {
         }
         let mut directories = vec![self.dir.path().to_owned(), self.test_dir.path().to_owned()];
         // Tests may be spread over the whole project, so omit the root and its ancestors.
-        directories.retain(|dir| !self.places.root().starts_with(dir));
+        directories.retain(|dir| !self.run.root().starts_with(dir));
         directories
     }
 
@@ -161,14 +157,14 @@ impl CustomSuite {
         {
             return Err(Problem::new(place_of("{port}"), "there is no `service`"));
         }
-        if !config.process.fresh_dir {
+        if !config.fresh_dir {
             return Ok(());
         }
         for command in self.commands() {
             for arg in command.args.fill(&self.places).unwrap_or_default() {
                 if let Arg::Text(word) = arg
                     && Path::new(&word).is_relative()
-                    && self.places.root().join(&word).is_file()
+                    && self.run.root().join(&word).is_file()
                 {
                     let message = format!(
                         "with `fresh-dir`, the file {word} will not be found; write {{root}}/{word}"
@@ -210,7 +206,7 @@ impl CustomSuite {
         if is_shell {
             Some(EMPTY_SCRIPT)
         } else {
-            self.probe
+            self.config.is_google_test().then_some("--gtest_list_tests")
         }
     }
 }
@@ -218,7 +214,11 @@ impl CustomSuite {
 impl SuiteKind for Arc<CustomSuite> {
     fn info(&self) -> SuiteInfo {
         SuiteInfo {
-            variants: self.variants.clone(),
+            variants: if self.config.variants {
+                VariantChoice::default()
+            } else {
+                VariantChoice::only_default()
+            },
             programs: self.programs().into_iter().cloned().collect(),
             directories: self.directories(),
             // Include the missing stdin files: no test refers to them, but creating one could
@@ -299,7 +299,7 @@ impl SuiteKind for Arc<CustomSuite> {
         };
         // A setup program that does not exist locally cannot be sent. Its tests report the error if
         // they run.
-        let exists = |program: &&Program| matches!(program, Program::Shell(path) if Path::new(&path.resolve(self.places.root())).is_file());
+        let exists = |program: &&Program| matches!(program, Program::Shell(path) if Path::new(&path.resolve(self.run.root())).is_file());
         let setups = self
             .setups
             .iter()

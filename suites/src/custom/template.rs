@@ -9,6 +9,7 @@ use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::service::port_placeholder;
 use flotilla_os::ReadRoot;
 
+use crate::kit::text_arg;
 use crate::syntax::python::Problem;
 
 /// A placeholder.
@@ -94,16 +95,6 @@ enum TemplatePiece {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(Vec<Vec<TemplatePiece>>);
 
-/// The values of placeholders.
-pub trait Values {
-    /// Returns the tree's root.
-    fn root(&self) -> &Path;
-    /// Returns the arguments for `{flags}` or `{files}`.
-    fn list(&self, placeholder: Placeholder) -> Vec<Arg>;
-    /// Returns the value of any other placeholder, or `None` if it has no value.
-    fn one(&self, placeholder: Placeholder) -> Option<Arg>;
-}
-
 impl Template {
     /// Parses arguments, each given with its byte offset in `source`, the text of the file.
     ///
@@ -133,9 +124,9 @@ impl Template {
     }
 
     /// Splits off the first argument.
-    pub fn split_first(mut self) -> (Self, Self) {
-        let rest = self.0.split_off(self.0.len().min(1));
-        (self, Self(rest))
+    pub fn split_first(&self) -> (Self, Self) {
+        let (first, rest) = self.0.split_at(self.0.len().min(1));
+        (Self(first.to_vec()), Self(rest.to_vec()))
     }
 
     /// Returns the placeholder, if the template consists of a single one.
@@ -172,12 +163,15 @@ impl Template {
     ///
     /// # Errors
     /// The first placeholder without a value.
-    pub fn fill(&self, values: &impl Values) -> Result<Vec<Arg>, Placeholder> {
+    pub fn fill(&self, values: &Values) -> Result<Vec<Arg>, Placeholder> {
         let mut words = Vec::with_capacity(self.0.len());
         for word in &self.0 {
             match word.as_slice() {
-                [TemplatePiece::Placeholder(placeholder)] if placeholder.is_list() => {
-                    words.extend(values.list(*placeholder));
+                [TemplatePiece::Placeholder(Placeholder::Flags)] => {
+                    words.extend_from_slice(&values.flags);
+                }
+                [TemplatePiece::Placeholder(Placeholder::Files)] => {
+                    words.extend_from_slice(&values.files);
                 }
                 pieces => words.push(fill(pieces, values)?),
             }
@@ -261,7 +255,7 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
 
 /// Expands one argument. A path inside the root is kept relative to it, so that it is also valid on
 /// other machines.
-fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Placeholder> {
+fn fill(pieces: &[TemplatePiece], values: &Values) -> Result<Arg, Placeholder> {
     let mut before = String::new();
     let mut path: Option<Arg> = None;
     let mut after = String::new();
@@ -284,7 +278,7 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Placehold
     Ok(match path {
         None => Arg::Text(before),
         Some(Arg::Path(path)) if before.is_empty() => {
-            let root = values.root();
+            let root: &Path = &values.root;
             let mut whole = if path.is_empty() {
                 root.as_os_str().to_owned()
             } else {
@@ -311,9 +305,10 @@ fn fill(pieces: &[TemplatePiece], values: &impl Values) -> Result<Arg, Placehold
     })
 }
 
-/// Values of placeholders that all tests of a suite share.
+/// The values of placeholders. In the values of a whole suite, those that only a test has are
+/// empty, which suffices to check the other placeholders.
 #[derive(Clone, Debug)]
-pub struct SuiteValues {
+pub struct Values {
     /// The tree's root.
     pub root: ReadRoot,
     /// The suite's directory.
@@ -326,17 +321,20 @@ pub struct SuiteValues {
     pub shell: Option<Arg>,
     /// The suite's `program`, in GoogleTest suites.
     pub program: Option<Arg>,
+    /// The test's file, if it has one.
+    pub file: Option<Arg>,
+    /// The test's name.
+    pub name: String,
+    /// The run's random seed.
+    pub seed: String,
+    /// The test's flags.
+    pub flags: Vec<Arg>,
+    /// The files listed in the test's directives.
+    pub files: Vec<Arg>,
 }
 
-impl Values for SuiteValues {
-    fn root(&self) -> &Path {
-        &self.root
-    }
-
-    fn list(&self, _: Placeholder) -> Vec<Arg> {
-        Vec::new()
-    }
-
+impl Values {
+    /// Returns the value of a placeholder that is not a list, or `None` if it has no value.
     fn one(&self, placeholder: Placeholder) -> Option<Arg> {
         match placeholder {
             Placeholder::Shell => self.shell.clone(),
@@ -346,13 +344,10 @@ impl Values for SuiteValues {
             Placeholder::Dir => Some(self.dir.clone()),
             Placeholder::Build => self.build.clone(),
             Placeholder::Port => Some(Arg::Text(port_placeholder(0))),
-            // Only a test has values for these. An empty value suffices to check the other
-            // placeholders.
-            Placeholder::File
-            | Placeholder::Name
-            | Placeholder::Seed
-            | Placeholder::Flags
-            | Placeholder::Files => Some(Arg::Text(String::new())),
+            Placeholder::File => self.file.clone(),
+            Placeholder::Name => Some(text_arg(&self.name)),
+            Placeholder::Seed => Some(text_arg(&self.seed)),
+            Placeholder::Flags | Placeholder::Files => None,
         }
     }
 }
@@ -385,26 +380,19 @@ mod tests {
         Placeholder::Build,
     ];
 
-    struct Test;
-
-    impl Values for Test {
-        fn root(&self) -> &Path {
-            Path::new("/r")
-        }
-
-        fn list(&self, _: Placeholder) -> Vec<Arg> {
-            ["--a", "--b"].map(|word| Arg::Text(word.into())).into()
-        }
-
-        fn one(&self, placeholder: Placeholder) -> Option<Arg> {
-            Some(match placeholder {
-                Placeholder::Shell => Arg::Text("/opt/js".into()),
-                Placeholder::File => Arg::Path("test/s/a.js".into()),
-                Placeholder::Name => Arg::Text("a".into()),
-                Placeholder::Dir => Arg::Path("test/s".into()),
-                Placeholder::Root => Arg::Path(String::new()),
-                _ => return None,
-            })
+    fn values() -> Values {
+        Values {
+            root: Path::new("/r").into(),
+            suite: Arg::Path("test/s".into()),
+            dir: Arg::Path("test/s".into()),
+            build: None,
+            shell: Some(text_arg("/opt/js")),
+            program: None,
+            file: Some(Arg::Path("test/s/a.js".into())),
+            name: "a".into(),
+            seed: String::new(),
+            flags: vec![text_arg("--a"), text_arg("--b")],
+            files: Vec::new(),
         }
     }
 
@@ -420,7 +408,7 @@ mod tests {
     }
 
     fn filled(words: &[&str]) -> Vec<Arg> {
-        read(words).unwrap().fill(&Test).unwrap()
+        read(words).unwrap().fill(&values()).unwrap()
     }
 
     #[test]
@@ -500,7 +488,7 @@ mod tests {
             assert!(read(&[word]).is_err(), "{word}");
         }
         assert_eq!(
-            read(&["{build}/x"]).unwrap().fill(&Test),
+            read(&["{build}/x"]).unwrap().fill(&values()),
             Err(Placeholder::Build)
         );
     }
@@ -510,7 +498,7 @@ mod tests {
         fn any_words_are_read_or_refused(words in prop::collection::vec("[a-z{}/ ]{0,20}", 0..5)) {
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
             if let Ok(template) = read(&words) {
-                let _ = template.fill(&Test);
+                let _ = template.fill(&values());
             }
         }
 

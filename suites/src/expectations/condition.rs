@@ -164,13 +164,10 @@ impl Variables {
             Ok(ConditionValue::Bool(value)) => return Ok(Truth::Known(value)),
             Ok(ConditionValue::Unknown(problem)) => return Ok(Truth::Unknown(problem)),
             Err(Stop::NeedsVariant) => return Ok(Truth::NeedsVariant),
-            Ok(value) => Problem::new(
-                condition.at,
-                format!(
-                    "the condition is {}, neither True nor False",
-                    value.describe()
-                ),
-            ),
+            Ok(value) => condition.problem(format!(
+                "the condition is {}, neither True nor False",
+                value.describe()
+            )),
             Err(Stop::Problem(problem)) => problem,
         };
         if self.lenient {

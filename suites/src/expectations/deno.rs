@@ -10,11 +10,10 @@ use std::time::Duration;
 
 use jsonc_parser::ast::{Object, ObjectProp, Value};
 use jsonc_parser::common::Ranged;
-use jsonc_parser::{CollectOptions, ParseOptions, parse_to_ast};
 
 use super::entries::{Entry, EntryFile, Naming};
 use super::outcomes::Outcomes;
-use super::skips::line_finder;
+use super::skips::{line_finder, parse_jsonc};
 use crate::syntax::python::{Diagnostic, Problem};
 
 /// The platform-specific keys, each with its operating system and, optionally, its architecture.
@@ -44,10 +43,8 @@ pub fn read(path: &Path, text: &str) -> Result<EntryFile, Diagnostic> {
 }
 
 fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
-    let parsed = parse_to_ast(text, &CollectOptions::default(), &ParseOptions::default())
-        .map_err(|error| Problem::new(error.range().start, error.kind().to_string()))?;
+    let parsed = parse_jsonc(text)?;
     let tests = parsed
-        .value
         .as_ref()
         .and_then(|all| all.as_object()?.get_object("tests"));
     let line_of = line_finder(text);

@@ -14,13 +14,11 @@ pub struct StatusFile {
     pub path: PathBuf,
     /// The rules in source order, excluding sections whose condition is false in this run.
     pub sources: Vec<SourceRule>,
-    pub(super) always: Rules,
-    /// The rules for each of the run's variants, by variant index.
-    pub(super) per_variant: Vec<Rules>,
+    /// The rules that definitely apply.
+    pub(super) certain: RulesByVariant,
     /// Rules that may or may not apply, because their condition or one of their keywords is not
-    /// understood. These occur in trees newer than the supported versions. The first element holds
-    /// the rules for all variants, the second those for each of the run's variants.
-    pub(super) uncertain: (Rules, Vec<Rules>),
+    /// understood. These occur in trees newer than the supported versions.
+    pub(super) uncertain: RulesByVariant,
     pub(super) has_flags: bool,
     /// Whether the rules were matched to tests before they were added. If so, rules that match no
     /// test have already been reported in `warnings`.
@@ -45,13 +43,9 @@ impl StatusFile {
 
     /// Adds a rule for the tests with these names to a [resolved](Self::resolved) file.
     pub fn add(&mut self, source: SourceRule, names: &[&str]) {
-        let rule = Rule {
-            outcomes: source.outcomes,
-            flags: Vec::new(),
-            sources: vec![self.sources.len()],
-        };
+        let rule = Rule::new(&source, self.sources.len());
         for name in names {
-            self.always.add_exact(name, rule.clone());
+            self.certain.always.add_exact(name, rule.clone());
         }
         self.sources.push(source);
     }
@@ -63,44 +57,34 @@ impl StatusFile {
 
     /// Returns the merged rules, each with its text and variant index (`None` for all variants).
     pub(super) fn rules(&self) -> Vec<(String, &Rule, Option<usize>)> {
-        let always = self
-            .always
-            .all()
-            .into_iter()
-            .map(|(text, rule)| (text, rule, None));
-        let mut all: Vec<_> = always.collect();
-        for (i, rules) in self.per_variant.iter().enumerate() {
-            all.extend(
-                rules
-                    .all()
-                    .into_iter()
-                    .map(|(text, rule)| (text, rule, Some(i))),
-            );
+        let mut all = Vec::new();
+        for (text, rule) in self.certain.always.all() {
+            all.push((text, rule, None));
+        }
+        for (i, rules) in self.certain.per_variant.iter().enumerate() {
+            for (text, rule) in rules.all() {
+                all.push((text, rule, Some(i)));
+            }
         }
         all
     }
 
     /// Returns the outcomes of a test that hold in all variants.
     pub fn outcomes(&self, test: &str) -> Outcomes {
-        union(self.always.matching(test))
+        union(self.certain.always.matching(test))
     }
 
     /// Returns the outcomes that one variant's rules add to [`Self::outcomes`].
     pub fn outcomes_of_variant(&self, test: &str, variant: usize) -> Outcomes {
-        match self.per_variant.get(variant) {
-            Some(rules) if !rules.is_empty() => union(rules.matching(test)),
-            _ => Outcomes::default(),
+        match self.certain.per_variant.get(variant) {
+            Some(rules) => union(rules.matching(test)),
+            None => Outcomes::default(),
         }
     }
 
     /// Returns all rules that match a test in one variant, or without a variant (`None`).
     pub fn matching(&self, test: &str, variant: Option<usize>) -> impl Iterator<Item = &Rule> {
-        let of_variant = variant.and_then(|variant| self.per_variant.get(variant));
-        self.always.matching(test).chain(
-            of_variant
-                .into_iter()
-                .flat_map(move |rules| rules.matching(test)),
-        )
+        self.certain.matching(test, variant)
     }
 
     /// Returns the flags that the matching rules add to a test.
@@ -114,18 +98,6 @@ impl StatusFile {
         )
     }
 
-    /// Returns the rules that may apply to a test, because their condition or one of their keywords
-    /// is not understood.
-    fn possibly_matching(&self, test: &str, variant: Option<usize>) -> impl Iterator<Item = &Rule> {
-        let (always, per_variant) = &self.uncertain;
-        let of_variant = variant.and_then(|variant| per_variant.get(variant));
-        let rules = [always]
-            .into_iter()
-            .chain(of_variant)
-            .filter(|rules| !rules.is_empty());
-        rules.flat_map(move |rules| rules.matching(test))
-    }
-
     /// Returns the first rule that may apply to a test, and the reason why this is uncertain.
     pub fn uncertain_rule(
         &self,
@@ -133,13 +105,13 @@ impl StatusFile {
         variant: Option<usize>,
     ) -> Option<(&SourceRule, &str)> {
         let source = |rule: &Rule| self.sources.get(*rule.sources.first()?);
-        let rule = self.possibly_matching(test, variant).find_map(source)?;
+        let rule = self.uncertain.matching(test, variant).find_map(source)?;
         Some((rule, rule.unknown.as_deref().unwrap_or_default()))
     }
 
     /// Returns the combined outcomes of all rules that may apply to a test.
     pub fn possible_outcomes(&self, test: &str, variant: Option<usize>) -> Outcomes {
-        union(self.possibly_matching(test, variant))
+        union(self.uncertain.matching(test, variant))
     }
 
     /// Returns the first rule that sets any of `keywords` for a test.
@@ -206,6 +178,15 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// Returns the rule that consists only of `source`, which is the file's source rule `index`.
+    pub(super) fn new(source: &SourceRule, index: usize) -> Self {
+        Self {
+            outcomes: source.outcomes,
+            flags: source.flags.clone(),
+            sources: vec![index],
+        }
+    }
+
     fn join(&mut self, other: Self, join: fn(Outcomes, Outcomes) -> Outcomes) {
         self.outcomes = join(self.outcomes, other.outcomes);
         for flag in other.flags {
@@ -214,6 +195,24 @@ impl Rule {
             }
         }
         self.sources.extend(other.sources);
+    }
+}
+
+/// Rules, grouped by the variants that they apply to.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RulesByVariant {
+    /// The rules for all variants.
+    pub(super) always: Rules,
+    /// The rules for each of the run's variants, by variant index.
+    pub(super) per_variant: Vec<Rules>,
+}
+
+impl RulesByVariant {
+    /// Returns the rules that match a test in one variant, or without a variant (`None`).
+    fn matching(&self, test: &str, variant: Option<usize>) -> impl Iterator<Item = &Rule> {
+        let of_variant = variant.and_then(|variant| self.per_variant.get(variant));
+        let rules = [&self.always].into_iter().chain(of_variant);
+        rules.flat_map(move |rules| rules.matching(test))
     }
 }
 
@@ -285,11 +284,6 @@ impl Rules {
             .iter()
             .map(|(prefix, rule)| (format!("{prefix}*"), rule));
         exact.into_iter().chain(prefixes).collect()
-    }
-
-    /// Returns whether there are no rules.
-    pub(super) fn is_empty(&self) -> bool {
-        self.exact.is_empty() && self.prefixes.is_empty()
     }
 }
 

@@ -36,9 +36,10 @@ pub(super) fn read(
     text: &str,
     reading: Reading<'_>,
 ) -> Result<StatusFile, Problem> {
-    let mut section = ("ALWAYS".to_owned(), true);
+    let mut section = "ALWAYS";
+    let mut section_holds = true;
     // If a name occurs more than once in a section, the last rule wins.
-    let mut rules: Vec<(String, Rule, usize)> = Vec::new();
+    let mut rules: Vec<SourceRule> = Vec::new();
     let mut at = 0;
     for (i, line) in text.split_inclusive('\n').enumerate() {
         let start = at;
@@ -47,17 +48,11 @@ pub(super) fn read(
         if bare.is_empty() || line.starts_with('#') || is_ignored(bare) {
             continue;
         }
-        if let Some(condition) = line
-            .strip_prefix('[')
-            .and_then(|rest| rest.split_once(']'))
-            .map(|(text, _)| text)
-        {
-            close(&mut file, &mut rules, &section.0);
+        if let Some((condition, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            close(&mut file, &mut rules);
             let expr = parse(condition, start + 1)?;
-            section = (
-                condition.trim().to_owned(),
-                holds(&expr, reading.variables)?,
-            );
+            section = condition.trim();
+            section_holds = holds(&expr, reading.variables)?;
             continue;
         }
         let name = line
@@ -83,8 +78,8 @@ pub(super) fn read(
         let value = value.split('#').next().unwrap_or_default();
         let from = start + (value.as_ptr() as usize - line.as_ptr() as usize);
         let expr = parse(value, from)?;
-        let mut rule = Rule::default();
-        outcomes(&expr, reading, &mut rule.outcomes, &mut |word| {
+        let mut found = Outcomes::default();
+        outcomes(&expr, reading, &mut found, &mut |word| {
             let nearest = nearest(word, Vocabulary::Classic.words());
             let place = format!("{}:{}", file.path.display(), i + 1);
             file.warnings.push(format!(
@@ -92,22 +87,21 @@ pub(super) fn read(
                 hint(nearest)
             ));
         })?;
-        if section.1 && !rule.outcomes.is_empty() {
-            rules.retain(|(have, ..)| have != name);
-            rules.push((name.to_owned(), rule, i + 1));
+        if section_holds && !found.is_empty() {
+            rules.retain(|earlier| earlier.rule != name);
+            rules.push(SourceRule::new(name, section, i + 1, found));
         }
     }
-    close(&mut file, &mut rules, &section.0);
+    close(&mut file, &mut rules);
     Ok(file)
 }
 
 /// Finishes a section by merging its rules with those of earlier sections.
-fn close(file: &mut StatusFile, rules: &mut Vec<(String, Rule, usize)>, condition: &str) {
-    for (name, mut rule, line) in rules.drain(..) {
-        rule.sources = vec![file.sources.len()];
-        file.sources
-            .push(SourceRule::new(&name, condition, line, rule.outcomes));
-        file.always.add(&name, rule, |a, b| a | b);
+fn close(file: &mut StatusFile, rules: &mut Vec<SourceRule>) {
+    for source in rules.drain(..) {
+        let rule = Rule::new(&source, file.sources.len());
+        file.certain.always.add(&source.rule, rule, |a, b| a | b);
+        file.sources.push(source);
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::condition::{Truth, Variables};
-use super::file::{Rule, Rules, SourceRule, StatusFile};
+use super::file::{Rule, Rules, RulesByVariant, SourceRule, StatusFile};
 use super::lines;
 use super::outcomes::{Outcomes, Vocabulary};
 use super::skips::line_finder;
@@ -30,12 +30,14 @@ struct Section<'a> {
 /// The result of reading one rule.
 #[derive(Default)]
 struct Parsed {
-    /// The outcomes and flags that the rule sets.
-    rule: Rule,
+    /// The outcomes that the rule sets.
+    outcomes: Outcomes,
+    /// The flags that the rule adds.
+    flags: Vec<String>,
     /// The conditions in its outcome list that are true.
     held: Vec<String>,
     /// Additional outcomes that may apply. `unknown` holds the reason for the uncertainty.
-    uncertain: Rule,
+    uncertain: Outcomes,
     unknown: Option<String>,
 }
 
@@ -48,10 +50,9 @@ impl Reader<'_> {
             check_names(&content, self.reading)?;
         }
         let (Kind::List(sections) | Kind::Tuple(sections)) = &content.kind else {
-            return Err(Problem::new(
-                content.at,
-                "expected a list of sections [condition, {rule: outcomes}]",
-            ));
+            return Err(
+                content.problem("expected a list of sections [condition, {rule: outcomes}]")
+            );
         };
         for section in sections {
             self.section(section)?;
@@ -61,31 +62,19 @@ impl Reader<'_> {
 
     fn section(&mut self, section: &Expr) -> Result<(), Problem> {
         let Kind::List(parts) = &section.kind else {
-            return Err(Problem::new(
-                section.at,
-                "expected a section [condition, {rule: outcomes}]",
-            ));
+            return Err(section.problem("expected a section [condition, {rule: outcomes}]"));
         };
         let [condition, rules] = parts.as_slice() else {
-            return Err(Problem::new(
-                section.at,
-                format!(
-                    "expected a section of 2 elements, [condition, {{rule: outcomes}}], found {}",
-                    parts.len()
-                ),
-            ));
+            return Err(section.problem(format!(
+                "expected a section of 2 elements, [condition, {{rule: outcomes}}], found {}",
+                parts.len()
+            )));
         };
         let Some(text) = word(condition) else {
-            return Err(Problem::new(
-                condition.at,
-                "expected the section's condition: ALWAYS or a string",
-            ));
+            return Err(condition.problem("expected the section's condition: ALWAYS or a string"));
         };
         let Kind::Dict(rules_of) = &rules.kind else {
-            return Err(Problem::new(
-                rules.at,
-                "expected the section's rules: {rule: outcomes}",
-            ));
+            return Err(rules.problem("expected the section's rules: {rule: outcomes}"));
         };
         // Most conditions do not depend on the variant. One that does is evaluated again for each
         // of the tree's variants, selected or not, so that an error in it is reported in every run,
@@ -185,10 +174,7 @@ impl Reader<'_> {
             match &key.kind {
                 Kind::Str(text) if !text.is_empty() => last.insert(text, i),
                 _ => {
-                    return Err(Problem::new(
-                        key.at,
-                        "expected a rule: a test's name, or a prefix and '*'",
-                    ));
+                    return Err(key.problem("expected a rule: a test's name, or a prefix and '*'"));
                 }
             };
         }
@@ -201,82 +187,58 @@ impl Reader<'_> {
             }
             if self.reading.vocabulary == Vocabulary::Classic && text.ends_with('*') {
                 // V8 5 looks up flags by exact name only.
-                parsed.rule.flags.clear();
+                parsed.flags.clear();
             }
             let line = (self.line_of)(key.at);
+            let mut source = SourceRule {
+                inner_conditions: parsed.held,
+                flags: parsed.flags,
+                unknown: section.unknown.clone(),
+                ..SourceRule::new(text, section.condition, line, parsed.outcomes)
+            };
             // In a newer tree, a rule has two parts: the outcomes that definitely apply, and those
             // guarded by a condition that is not understood. If the section's condition is not
             // understood either, the whole rule is uncertain.
-            match &section.unknown {
-                None => {
-                    self.add(text, parsed.rule, section, parsed.held, line, None);
-                    if parsed.unknown.is_some() {
-                        self.add(
-                            text,
-                            parsed.uncertain,
-                            section,
-                            Vec::new(),
-                            line,
-                            parsed.unknown,
-                        );
-                    }
-                }
-                Some(unknown) => {
-                    parsed.rule.outcomes |= parsed.uncertain.outcomes;
-                    self.add(
-                        text,
-                        parsed.rule,
-                        section,
-                        parsed.held,
-                        line,
-                        Some(unknown.clone()),
-                    );
-                }
+            if section.unknown.is_some() {
+                source.outcomes |= parsed.uncertain;
+            }
+            self.add(source, section.variant);
+            if section.unknown.is_none() && parsed.unknown.is_some() {
+                let uncertain = SourceRule {
+                    unknown: parsed.unknown,
+                    ..SourceRule::new(text, section.condition, line, parsed.uncertain)
+                };
+                self.add(uncertain, section.variant);
             }
         }
         Ok(())
     }
 
-    /// Adds a rule to the rules of its section's variant. With `unknown`, adds it to the rules that
-    /// may hold.
-    fn add(
-        &mut self,
-        text: &str,
-        mut rule: Rule,
-        section: &Section<'_>,
-        inner_conditions: Vec<String>,
-        line: usize,
-        unknown: Option<String>,
-    ) {
-        if rule.outcomes.is_empty() && rule.flags.is_empty() && unknown.is_none() {
-            return;
-        }
-        let (always, per_variant) = match unknown {
-            None => (&mut self.file.always, &mut self.file.per_variant),
-            Some(_) => (&mut self.file.uncertain.0, &mut self.file.uncertain.1),
+    /// Adds a rule to the rules of `variant`, or of all variants. If a part of it is not
+    /// understood, adds it to the rules that may hold.
+    fn add(&mut self, source: SourceRule, variant: Option<&str>) {
+        let by_variant = match source.unknown {
+            None if source.outcomes.is_empty() && source.flags.is_empty() => return,
+            None => &mut self.file.certain,
+            Some(_) => &mut self.file.uncertain,
         };
-        let rules = match section.variant {
-            None => always,
+        let rules = match variant {
+            None => &mut by_variant.always,
             Some(variant) => {
                 let selected = self
                     .reading
                     .selected
                     .iter()
                     .position(|selected| *selected == variant);
-                match selected.and_then(|at| per_variant.get_mut(at)) {
+                match selected.and_then(|at| by_variant.per_variant.get_mut(at)) {
                     Some(rules) => rules,
                     None => return,
                 }
             }
         };
-        rule.sources = vec![self.file.sources.len()];
-        self.file.sources.push(SourceRule {
-            inner_conditions,
-            flags: rule.flags.clone(),
-            unknown,
-            ..SourceRule::new(text, section.condition, line, rule.outcomes)
-        });
-        rules.add(text, rule, Outcomes::join);
+        let rule = Rule::new(&source, self.file.sources.len());
+        rules.add(&source.rule, rule, Outcomes::join);
+        self.file.sources.push(source);
     }
 
     /// Reads one outcome, or a list of outcomes and of `[condition, outcome, ...]`.
@@ -304,7 +266,7 @@ impl Reader<'_> {
         parsed: &mut Parsed,
     ) -> Result<(), Problem> {
         let (Kind::List(items) | Kind::Tuple(items) | Kind::Set(items)) = &list.kind else {
-            return Err(Problem::new(list.at, "expected a list of outcomes"));
+            return Err(list.problem("expected a list of outcomes"));
         };
         for item in items {
             match &item.kind {
@@ -323,13 +285,10 @@ impl Reader<'_> {
         parsed: &mut Parsed,
     ) -> Result<(), Problem> {
         let [condition, outcomes @ ..] = parts else {
-            return Err(Problem::new(item.at, "expected [condition, outcome, ...]"));
+            return Err(item.problem("expected [condition, outcome, ...]"));
         };
         let Some(text) = word(condition) else {
-            return Err(Problem::new(
-                condition.at,
-                "expected a condition: ALWAYS or a string",
-            ));
+            return Err(condition.problem("expected a condition: ALWAYS or a string"));
         };
         match self.evaluate(condition, text, section.variant)? {
             Truth::Known(false) => {}
@@ -345,12 +304,11 @@ impl Reader<'_> {
                 for outcome in outcomes {
                     self.outcome(outcome, &mut uncertain)?;
                 }
-                parsed.uncertain.outcomes |= uncertain.rule.outcomes | uncertain.uncertain.outcomes;
+                parsed.uncertain |= uncertain.outcomes;
                 parsed.unknown.get_or_insert(unknown);
             }
             Truth::NeedsVariant => {
-                return Err(Problem::new(
-                    condition.at,
+                return Err(condition.problem(
                     "a condition among outcomes can use 'variant' only in a section whose own condition does",
                 ));
             }
@@ -360,28 +318,25 @@ impl Reader<'_> {
 
     fn outcome(&mut self, outcome: &Expr, parsed: &mut Parsed) -> Result<(), Problem> {
         let Some(text) = word(outcome) else {
-            return Err(Problem::new(
-                outcome.at,
-                "expected an outcome or [condition, outcome, ...]",
-            ));
+            return Err(outcome.problem("expected an outcome or [condition, outcome, ...]"));
         };
         let vocabulary = self.reading.vocabulary;
-        let rule = &mut parsed.rule;
         match vocabulary.word(text) {
-            Some(word) if self.reading.knows(text) => rule.outcomes |= word,
+            Some(word) if self.reading.knows(text) => parsed.outcomes |= word,
             _ if vocabulary == Vocabulary::Classic && text.starts_with("Flags: ") => {
                 self.file.has_flags = true;
-                rule.flags
+                parsed
+                    .flags
                     .extend(text.split_whitespace().skip(1).map(String::from));
             }
             _ if text.starts_with("--") => {
                 self.file.has_flags = true;
-                rule.flags.push(text.into());
+                parsed.flags.push(text.into());
             }
             // Only an identifier can be a keyword from a newer version. V8 13.8's status files also
             // contain conditions with missing brackets, which are not keywords in any version.
             _ if self.reading.variables.allows_unknown() && is_name(text) => {
-                let problem = Problem::new(outcome.at, self.reading.unknown_word(text));
+                let problem = outcome.problem(self.reading.unknown_word(text));
                 let unknown = self.not_understood(&problem, "it may affect the expected outcome");
                 parsed.unknown.get_or_insert(unknown);
             }
@@ -433,7 +388,7 @@ fn word(expr: &Expr) -> Option<&str> {
 fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
     match &expr.kind {
         Kind::Name(name) if words.knows(name) => Ok(()),
-        Kind::Name(name) => Err(Problem::new(expr.at, words.unknown_word(name))),
+        Kind::Name(name) => Err(expr.problem(words.unknown_word(name))),
         Kind::Str(_) | Kind::Int(_) => Ok(()),
         Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) | Kind::Sum(items) => {
             items.iter().try_for_each(|item| check_names(item, words))
@@ -442,10 +397,7 @@ fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
             .iter()
             .flat_map(|(key, value)| [key, value])
             .try_for_each(|part| check_names(part, words)),
-        _ => Err(Problem::new(
-            expr.at,
-            "expected a string, a name, a list or a dictionary",
-        )),
+        _ => Err(expr.problem("expected a string, a name, a list or a dictionary")),
     }
 }
 
@@ -458,13 +410,14 @@ impl StatusFile {
     /// # Errors
     /// The first syntax or evaluation error, with its position.
     pub fn read(path: &Path, text: &str, reading: Reading<'_>) -> Result<Self, Diagnostic> {
+        let no_rules = RulesByVariant {
+            always: Rules::default(),
+            per_variant: vec![Rules::default(); reading.selected.len()],
+        };
         let file = Self {
             path: path.into(),
-            per_variant: vec![Rules::default(); reading.selected.len()],
-            uncertain: (
-                Rules::default(),
-                vec![Rules::default(); reading.selected.len()],
-            ),
+            certain: no_rules.clone(),
+            uncertain: no_rules,
             ..Self::default()
         };
         let result = match reading.syntax {

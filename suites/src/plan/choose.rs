@@ -32,10 +32,6 @@ pub struct Selected<'a> {
     pub selectors: Vec<Selector>,
     /// The selected suites, in order of first mention.
     pub suites: Vec<Candidate<'a>>,
-    /// All directories that may be suites.
-    pub directories: BTreeSet<String>,
-    /// All suites in the tree.
-    pub known: Vec<String>,
     /// The selectors of `--exclude`.
     pub exclusions: Vec<Exclusion>,
     /// Suites that are listed in groups but that no kind recognizes.
@@ -44,8 +40,7 @@ pub struct Selected<'a> {
     pub name_part: Option<String>,
 }
 
-/// The context in which selectors are resolved: the run, the test root, and the suite kinds.
-#[derive(Clone, Copy)]
+/// The context in which selectors are resolved: the run, the test root, and the suites in it.
 pub struct SelectionContext<'a> {
     /// The facts that all tests of the run share.
     pub run: &'a RunFacts,
@@ -53,6 +48,10 @@ pub struct SelectionContext<'a> {
     pub test_root: &'a Path,
     /// The project.
     pub project: &'a Project,
+    /// All directories that may be suites.
+    pub directories: BTreeSet<String>,
+    /// The directories that some kind recognizes as suites.
+    pub known: Vec<String>,
 }
 
 /// Suites that are listed in groups but cannot run.
@@ -65,14 +64,34 @@ struct SkippedSuites {
 }
 
 impl<'a> SelectionContext<'a> {
-    /// Returns the context for a tree.
-    pub fn new(project: &'a Project) -> Self {
+    /// Returns the context for a tree with these suites.
+    pub fn new(project: &'a Project, known: Vec<String>) -> Self {
         let run = &project.run;
         Self {
             run,
             test_root: &run.test_root,
             project,
+            directories: BTreeSet::new(),
+            known,
         }
+    }
+
+    /// Returns the context for a tree with the suites in its test root.
+    ///
+    /// # Errors
+    /// Fails if the test root cannot be read.
+    pub fn read(project: &'a Project) -> Result<Self, OpenError> {
+        let mut context = Self::new(project, Vec::new());
+        context.directories = context.read_directories()?;
+        for name in &context.directories {
+            if project
+                .loader(&context.test_root.join(name), name)
+                .is_some()
+            {
+                context.known.push(name.clone());
+            }
+        }
+        Ok(context)
     }
 
     /// Resolves groups, and returns the selectors and the suites that they select, in order of
@@ -81,9 +100,7 @@ impl<'a> SelectionContext<'a> {
     /// # Errors
     /// Fails if a suite does not exist or no kind recognizes it, if a `suite.toml` is invalid, or
     /// if no suite is selected.
-    pub fn select(self, warnings: &mut Vec<String>) -> Result<Selected<'a>, OpenError> {
-        let directories = self.directories()?;
-        let known = self.known(&directories);
+    pub fn select(&self, warnings: &mut Vec<String>) -> Result<Selected<'a>, OpenError> {
         let Options {
             tests,
             previous_tests,
@@ -93,7 +110,7 @@ impl<'a> SelectionContext<'a> {
         let mut ignored = Vec::new();
         if is_all && previous_tests.is_empty() {
             self.check_all()?;
-            ignored = self.nested_suites(&directories, &known);
+            ignored = self.nested_suites();
             let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
             let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
             if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
@@ -107,18 +124,18 @@ impl<'a> SelectionContext<'a> {
         }
         for text in tests {
             for loader in self.project.loaders() {
-                ignored.extend(loader.check_typed(text, &known)?);
+                ignored.extend(loader.check_typed(text, &self.known)?);
             }
         }
-        if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text, &known)) {
+        if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text)) {
             return Err(OpenError::NoMatch {
                 pattern: pattern.clone(),
-                known,
+                known: self.known.clone(),
             });
         }
-        let selectors = self.requested_selectors(&known)?;
+        let selectors = self.requested_selectors()?;
         let mut skipped = SkippedSuites::default();
-        let suites = self.suites(&selectors, &directories, &known, &mut skipped)?;
+        let suites = self.suites(&selectors, &mut skipped)?;
         let SkippedSuites {
             unsupported,
             without_shell,
@@ -139,17 +156,15 @@ impl<'a> SelectionContext<'a> {
             );
             return Err(OpenError::NoSuites {
                 why: ignored,
-                known,
+                known: self.known.clone(),
             });
         }
         warnings.extend(ignored);
-        let exclusions = self.exclusions(&directories, &known)?;
+        let exclusions = self.exclusions()?;
         Ok(Selected {
-            name_part: self.name_part(&known).map(String::from),
+            name_part: self.name_part().map(String::from),
             selectors,
             suites,
-            directories,
-            known,
             exclusions,
             unsupported,
         })
@@ -159,11 +174,7 @@ impl<'a> SelectionContext<'a> {
     ///
     /// # Errors
     /// A suite does not exist.
-    fn exclusions(
-        self,
-        directories: &BTreeSet<String>,
-        known: &[String],
-    ) -> Result<Vec<Exclusion>, OpenError> {
+    fn exclusions(&self) -> Result<Vec<Exclusion>, OpenError> {
         let mut exclusions = Vec::new();
         for text in &self.run.options.exclude {
             let before = exclusions.len();
@@ -175,14 +186,14 @@ impl<'a> SelectionContext<'a> {
                 written, variation, ..
             }) = &printed
             {
-                let selectors = self.selectors_of_text(written, known).into_iter();
+                let selectors = self.selectors_of_text(written).into_iter();
                 exclusions.extend(selectors.map(|selector| Exclusion {
                     selector: selector.with_text(text),
                     variation: Some((*variation).to_owned()),
                 }));
             }
             let is_kind_specific =
-                known.len() == 1 && self.kind_specific_selectors(text, known).is_some();
+                self.known.len() == 1 && self.kind_specific_selectors(text).is_some();
             // Also treat the whole argument as a name, since a test's real name may end in
             // parentheses.
             let selectors = match Selector::new(text, Origin::Pattern) {
@@ -193,9 +204,9 @@ impl<'a> SelectionContext<'a> {
                         && self.is_pattern_of_names(text)
                         && !is_kind_specific =>
                 {
-                    self.selectors_of_pattern(text, known)
+                    self.selectors_of_pattern(text, &self.known)
                 }
-                _ => self.selectors_of_text(text, known),
+                _ => self.selectors_of_text(text),
             };
             exclusions.extend(selectors.into_iter().map(|selector| Exclusion {
                 selector,
@@ -205,58 +216,35 @@ impl<'a> SelectionContext<'a> {
                 return Err(OpenError::option("--exclude", text, "it matches no suite"));
             }
         }
-        let is_unknown = |one: &&Exclusion| {
-            let Selector { suite, origin, .. } = &one.selector;
-            *origin == Origin::Named && !directories.contains(suite)
-        };
-        match exclusions.iter().find(is_unknown) {
-            Some(Exclusion { selector, .. }) => Err(self.unknown_suite(selector, known.to_vec())),
-            None => Ok(exclusions),
+        for exclusion in &exclusions {
+            self.check_suite(&exclusion.selector)?;
         }
+        Ok(exclusions)
     }
 
     /// Whether an argument that contains `*` is a pattern over full names, rather than a path or a
     /// quoted name.
-    fn is_pattern_of_names(self, text: &str) -> bool {
+    fn is_pattern_of_names(&self, text: &str) -> bool {
         unquote(text).is_none() && self.places().selector(text).is_none()
     }
 
-    /// Returns the selectors for TESTS without opening any suite. Empty if there are no TESTS.
-    ///
-    /// # Errors
-    /// Fails if the test root cannot be read.
-    pub fn selectors(self) -> Result<Vec<Selector>, OpenError> {
-        if self.run.options.tests.is_empty() {
-            return Ok(Vec::new());
-        }
-        Ok(self.typed_selectors(&self.known(&self.directories()?)))
-    }
-
     /// Returns whether `text` is a pattern over full names that cannot match any suite.
-    fn matches_nothing(self, text: &str, known: &[String]) -> bool {
+    fn matches_nothing(&self, text: &str) -> bool {
         text.contains('*')
             && !self.places().is_all(text)
             && self.run.group(text).is_none()
-            && self.selectors_of_text(text, known).is_empty()
+            && self.selectors_of_text(text).is_empty()
     }
 
-    /// Checks that the suites in TESTS exist, without opening them.
-    ///
-    /// # Errors
-    /// Fails on the first unknown suite, or if the test root cannot be read.
-    pub fn check_suites(self) -> Result<(), OpenError> {
-        let directories = self.directories()?;
-        let known = self.known(&directories);
-        let is_unknown = |selector: &Selector| {
-            selector.origin == Origin::Named && !directories.contains(&selector.suite)
-        };
-        match self.typed_selectors(&known).into_iter().find(is_unknown) {
-            Some(selector) => Err(self.unknown_suite(&selector, known)),
-            None => Ok(()),
+    /// Checks that the suite of a selector exists, if the user named it.
+    fn check_suite(&self, selector: &Selector) -> Result<(), OpenError> {
+        if selector.origin == Origin::Named && !self.directories.contains(&selector.suite) {
+            return Err(self.unknown_suite(selector));
         }
+        Ok(())
     }
 
-    fn places(self) -> PathResolver<'a> {
+    fn places(&self) -> PathResolver<'a> {
         let root = self.run.root();
         let here = self.run.options.here.as_deref();
         PathResolver {
@@ -270,7 +258,7 @@ impl<'a> SelectionContext<'a> {
     /// Returns the selectors for TESTS. Without TESTS, selects the tests from a previous run if
     /// there are any, and otherwise the `default` group or all suites. If both are given, keeps
     /// only the selectors for suites that contain a test from the previous run.
-    fn requested_selectors(self, known: &[String]) -> Result<Vec<Selector>, OpenError> {
+    fn requested_selectors(&self) -> Result<Vec<Selector>, OpenError> {
         let options = &self.run.options;
         let mut selectors = Vec::new();
         if options.tests.is_empty() && !options.previous_tests.is_empty() {
@@ -281,9 +269,9 @@ impl<'a> SelectionContext<'a> {
                     .map(|name| Selector::exact(name, Origin::Group)),
             );
         } else if options.tests.is_empty() {
-            selectors.extend(whole_suites(&self.default_suites(known)));
+            selectors.extend(whole_suites(&self.default_suites()));
         }
-        selectors.extend(self.typed_selectors(known));
+        selectors.extend(self.typed_selectors());
         if !options.previous_tests.is_empty() {
             let has_previous = |suite: &str| {
                 let below = |name: &String| {
@@ -302,17 +290,15 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the suites that these selectors select, in order of first mention.
     fn suites(
-        self,
+        &self,
         selectors: &[Selector],
-        directories: &BTreeSet<String>,
-        known: &[String],
         skipped: &mut SkippedSuites,
     ) -> Result<Vec<Candidate<'a>>, OpenError> {
         let mut suites: Vec<Candidate<'a>> = Vec::new();
         // Without a build, there is no program but the engine.
         let lacks_build = self.run.custom_build_dir().is_none();
         for selector in selectors {
-            let exists = directories.contains(&selector.suite);
+            let exists = self.directories.contains(&selector.suite);
             let is_named = selector.origin == Origin::Named;
             if suites.iter().any(|suite| suite.name == selector.suite) {
                 continue;
@@ -329,26 +315,24 @@ impl<'a> SelectionContext<'a> {
                 None if !is_named => skipped.unsupported.push(selector.suite.clone()),
                 None if exists => {
                     let name = selector.suite.clone();
-                    let known = known.to_vec();
+                    let known = self.known.clone();
                     return Err(OpenError::UnsupportedSuite { name, known });
                 }
-                _ => {
-                    return Err(self.unknown_suite(selector, known.to_vec()));
-                }
+                _ => return Err(self.unknown_suite(selector)),
             }
         }
         Ok(suites)
     }
 
     /// Returns the suite of this name, from the first kind that recognizes it.
-    fn candidate(self, name: &str) -> Result<Option<Candidate<'a>>, OpenError> {
+    fn candidate(&self, name: &str) -> Result<Option<Candidate<'a>>, OpenError> {
         let dir = self.test_root.join(name);
         let loader = self.project.loader(&dir, name);
         loader.map(|loader| loader.choose(dir, name)).transpose()
     }
 
     /// Returns the names of the directories that may be suites.
-    fn directories(self) -> Result<BTreeSet<String>, OpenError> {
+    fn read_directories(&self) -> Result<BTreeSet<String>, OpenError> {
         let entries = self.entries()?.into_iter();
         let is_dir = |entry: &DirEntry| {
             entry
@@ -363,7 +347,7 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the entries of the test root.
-    fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
+    fn entries(&self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
         if !test_root.exists() && !self.project.named_suites.is_empty() {
             return Ok(Vec::new());
@@ -386,7 +370,7 @@ impl<'a> SelectionContext<'a> {
 
     /// For a run of all suites, checks that none is silently skipped because of an unusable name or
     /// directory. A tree with an upstream runner is not checked, to match that runner's listing.
-    fn check_all(self) -> Result<(), OpenError> {
+    fn check_all(&self) -> Result<(), OpenError> {
         if self.run.rules.has_runner {
             return Ok(());
         }
@@ -410,8 +394,11 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns a message for each `suite.toml` that is nested too deeply to define a suite.
-    fn nested_suites(self, directories: &BTreeSet<String>, known: &[String]) -> Vec<String> {
-        let others = directories.iter().filter(|name| !known.contains(name));
+    fn nested_suites(&self) -> Vec<String> {
+        let others = self
+            .directories
+            .iter()
+            .filter(|name| !self.known.contains(name));
         let mut below: Vec<PathBuf> = others.map(|name| self.test_root.join(name)).collect();
         let mut found = Vec::new();
         let mut seen = 0;
@@ -440,7 +427,7 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the full name of the test with this file path, relative to the root or the test
     /// root.
-    pub fn test_of_file(self, path: &str) -> Option<String> {
+    pub fn test_of_file(&self, path: &str) -> Option<String> {
         let selector = PathResolver {
             here: None,
             ..self.places()
@@ -452,20 +439,16 @@ impl<'a> SelectionContext<'a> {
         }
     }
 
-    /// Returns the directories that some kind recognizes.
-    fn known(self, directories: &BTreeSet<String>) -> Vec<String> {
-        let is_known = |name: &&String| {
-            self.project
-                .loader(&self.test_root.join(name), name)
-                .is_some()
-        };
-        directories.iter().filter(is_known).cloned().collect()
+    /// Returns the names of the tree's suites, followed by those of its groups.
+    fn suites_and_groups(&self) -> impl Iterator<Item = &str> {
+        let groups = self.run.groups.iter().map(|(name, _)| name);
+        self.known.iter().chain(groups).map(String::as_str)
     }
 
     /// Returns the suites that run if none is specified: the `default` group plus the suites
     /// defined by options, or else all suites.
-    fn default_suites(self, known: &[String]) -> Vec<String> {
-        let mut suites = self.run.group(DEFAULT).unwrap_or(known).to_vec();
+    fn default_suites(&self) -> Vec<String> {
+        let mut suites = self.run.group(DEFAULT).unwrap_or(&self.known).to_vec();
         for name in &self.project.named_suites {
             if !suites.contains(name) {
                 suites.push(name.clone());
@@ -475,10 +458,10 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the selectors for the TESTS arguments, with groups resolved.
-    fn typed_selectors(self, known: &[String]) -> Vec<Selector> {
-        if let Some(word) = self.name_part(known) {
+    fn typed_selectors(&self) -> Vec<Selector> {
+        if let Some(word) = self.name_part() {
             let pattern = format!("*{}*", word.replace('[', "[[]").replace('?', "[?]"));
-            let selectors = self.selectors_of_pattern(&pattern, &self.default_suites(known));
+            let selectors = self.selectors_of_pattern(&pattern, &self.default_suites());
             return selectors
                 .into_iter()
                 .map(|selector| selector.with_text(word))
@@ -488,14 +471,14 @@ impl<'a> SelectionContext<'a> {
             .options
             .tests
             .iter()
-            .flat_map(|text| self.selectors_of_text(text, known))
+            .flat_map(|text| self.selectors_of_text(text))
             .collect()
     }
 
     /// Returns the single TESTS argument if it has no other meaning, in which case it selects the
     /// tests whose names contain it. A misspelt suite or group is still an error, because a run of
     /// a few tests could be mistaken for a run of the suite.
-    fn name_part(self, known: &[String]) -> Option<&'a str> {
+    fn name_part(&self) -> Option<&'a str> {
         let options = &self.run.options;
         let [word] = options.tests.as_slice() else {
             return None;
@@ -513,18 +496,16 @@ impl<'a> SelectionContext<'a> {
             .into_iter()
             .flatten()
             .any(|dir| dir.join(first).exists());
-        let groups = self.run.groups.iter().map(|(name, _)| name);
-        let names = known.iter().chain(groups).map(String::as_str);
         let has_meaning = is_path
-            || nearest(first, names).is_some()
-            || self.kind_specific_selectors(word, known).is_some()
+            || nearest(first, self.suites_and_groups()).is_some()
+            || self.kind_specific_selectors(word).is_some()
             || self.places().selector(word).is_some()
             || self.places().name_from_here(word).is_some();
         (!has_meaning).then_some(word)
     }
 
     /// Returns the selectors for one TESTS argument. A test is selected if any of them matches.
-    pub fn selectors_of_text(self, text: &str, known: &[String]) -> Vec<Selector> {
+    pub fn selectors_of_text(&self, text: &str) -> Vec<Selector> {
         // The forms are tried from least to most ambiguous: a quoted name, a group, the test root,
         // a kind-specific form, a path, a pattern, and finally a name.
         //
@@ -532,45 +513,58 @@ impl<'a> SelectionContext<'a> {
         if let Some(Ok((name, _))) = unquote(text) {
             return vec![Selector::exact(&name, Origin::Named).with_text(text)];
         }
-        let root = self.run.root();
-        let test_root = self.test_root;
         if let Some(group) = self.run.group(text) {
             return whole_suites(group);
         }
         let places = self.places();
         if places.is_all(text) {
-            return whole_suites(known);
+            return whole_suites(&self.known);
         }
-        if let Some(selectors) = self.kind_specific_selectors(text, known) {
+        if let Some(selectors) = self.kind_specific_selectors(text) {
             return selectors;
         }
-        if let Some(selector) = places
-            .selector(text)
-            .or_else(|| missing_file(text, test_root, root, known))
-        {
+        if let Some(selector) = places.selector(text).or_else(|| self.missing_file(text)) {
             return vec![selector];
         }
         let named = Selector::new(text, Origin::Named);
         if named.suite.contains('*') {
-            return self.selectors_of_pattern(text, &self.default_suites(known));
+            return self.selectors_of_pattern(text, &self.default_suites());
         }
         // If the first component is a suite, take the name literally rather than relative to the
         // current directory.
-        if test_root.join(&named.suite).is_dir() || known.contains(&named.suite) {
+        if self.test_root.join(&named.suite).is_dir() || self.known.contains(&named.suite) {
             return vec![named];
         }
         vec![places.name_from_here(text).unwrap_or(named)]
     }
 
+    /// Returns the selector for a file that does not exist, such as `test/mjsunit/arra-sort.js`.
+    fn missing_file(&self, text: &str) -> Option<Selector> {
+        let path = Path::new(text);
+        let inside = path
+            .strip_prefix(self.run.relative(self.test_root))
+            .or_else(|_| path.strip_prefix(self.test_root))
+            .ok()?
+            .to_slashed()?;
+        let inside = &*inside;
+        let bare = inside
+            .strip_suffix(".js")
+            .or_else(|| inside.strip_suffix(".mjs"))
+            .unwrap_or(inside);
+        let found = Selector::new(bare, Origin::Named);
+        let is_known = self.known.contains(&found.suite);
+        is_known.then(|| found.with_text(text))
+    }
+
     /// Returns the selectors for a TESTS argument that uses the syntax of a specific kind of suite.
-    fn kind_specific_selectors(self, text: &str, known: &[String]) -> Option<Vec<Selector>> {
+    fn kind_specific_selectors(&self, text: &str) -> Option<Vec<Selector>> {
         let mut loaders = self.project.loaders();
-        loaders.find_map(|loader| loader.selectors(text, known))
+        loaders.find_map(|loader| loader.selectors(text, &self.known))
     }
 
     /// Returns the selectors for a pattern over full names, such as `*array*`, in each of `suites`
     /// that it can match.
-    fn selectors_of_pattern(self, text: &str, suites: &[String]) -> Vec<Selector> {
+    fn selectors_of_pattern(&self, text: &str, suites: &[String]) -> Vec<Selector> {
         let pattern = Glob::new(text);
         let suites = suites
             .iter()
@@ -586,7 +580,7 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns the error for a suite that does not exist, with a suggestion.
-    fn unknown_suite(self, selector: &Selector, known: Vec<String>) -> OpenError {
+    fn unknown_suite(&self, selector: &Selector) -> OpenError {
         // The argument may be a path inside a suite that does not exist: test/mjsuint/a.js.
         let dir = format!("{}/", self.run.relative(self.test_root).display());
         let below = selector
@@ -602,21 +596,17 @@ impl<'a> SelectionContext<'a> {
         } else {
             name
         };
-        let groups = &self.run.groups;
-        let candidates = known
-            .iter()
-            .chain(groups.iter().map(|(name, _)| name))
-            .map(String::as_str);
-
-        let nearest = nearest(name, candidates).map(String::from).or_else(|| {
-            self.project
-                .loaders()
-                .find_map(|loader| loader.nearest(name, &known))
-        });
+        let nearest = nearest(name, self.suites_and_groups())
+            .map(String::from)
+            .or_else(|| {
+                self.project
+                    .loaders()
+                    .find_map(|loader| loader.nearest(name, &self.known))
+            });
         OpenError::UnknownSuite {
             name: name.to_owned(),
             nearest,
-            known,
+            known: self.known.clone(),
         }
     }
 }
@@ -626,24 +616,6 @@ fn whole_suites(suites: &[String]) -> Vec<Selector> {
         .iter()
         .map(|suite| Selector::new(suite, Origin::Group))
         .collect()
-}
-
-/// Returns the selector for a file that does not exist, such as `test/mjsunit/arra-sort.js`.
-fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> Option<Selector> {
-    let dir = test_root.strip_prefix(root).unwrap_or(test_root);
-    let path = Path::new(text);
-    let inside = path
-        .strip_prefix(dir)
-        .or_else(|_| path.strip_prefix(test_root))
-        .ok()?
-        .to_slashed()?;
-    let inside = &*inside;
-    let bare = inside
-        .strip_suffix(".js")
-        .or_else(|| inside.strip_suffix(".mjs"))
-        .unwrap_or(inside);
-    let found = Selector::new(bare, Origin::Named);
-    known.contains(&found.suite).then(|| found.with_text(text))
 }
 
 /// TESTS arguments that are matched by name only, so that they can select tests in the history that
@@ -661,7 +633,11 @@ impl NameSelection {
     /// # Errors
     /// Any problem with the tree, its build's configuration or the options.
     pub fn read(options: &Options) -> Result<Self, OpenError> {
-        let selectors = SelectionContext::new(&Project::read(options.clone())?).selectors()?;
+        let project = Project::read(options.clone())?;
+        let mut selectors = Vec::new();
+        if !project.run.options.tests.is_empty() {
+            selectors = SelectionContext::read(&project)?.typed_selectors();
+        }
         let filters = (0..)
             .zip(&selectors)
             .map(|numbered| NameFilter::new([numbered].into_iter()))
@@ -676,10 +652,9 @@ impl NameSelection {
     /// Any problem with the tree, its build's configuration or the options.
     pub fn choices(options: &Options) -> Result<(Vec<String>, Vec<String>), OpenError> {
         let project = Project::read(options.clone())?;
-        let context = SelectionContext::new(&project);
+        let context = SelectionContext::read(&project)?;
         let run = context.run;
-        let mut suites = context.known(&context.directories()?);
-        suites.extend(run.groups.iter().map(|(name, _)| name.clone()));
+        let suites = context.suites_and_groups().map(String::from).collect();
         let mut variants = owned(&run.variants.names());
         variants.extend(run.variants.aliases.iter().map(|(name, _)| name.clone()));
         Ok((suites, variants))
@@ -691,7 +666,12 @@ impl NameSelection {
     /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the
     /// options.
     pub fn check_suites(options: &Options) -> Result<(), OpenError> {
-        SelectionContext::new(&Project::read(options.clone())?).check_suites()
+        let project = Project::read(options.clone())?;
+        let context = SelectionContext::read(&project)?;
+        for selector in context.typed_selectors() {
+            context.check_suite(&selector)?;
+        }
+        Ok(())
     }
 
     /// Whether a test such as `mjsunit/a` is selected. Calls `matched` with each argument that

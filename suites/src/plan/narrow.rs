@@ -346,7 +346,7 @@ impl Tree {
             .filter(|(i, selector)| {
                 let is_refused =
                     !self.gaps.refused.is_empty() && self.suite(&selector.suite).is_none();
-                self.test_files().matched(*i)
+                self.test_files().matched.contains(i)
                     || is_refused
                     || self.narrowing.is_dropped(&selector.suite)
             })
@@ -412,7 +412,7 @@ impl Tree {
                     && self.tests().any(|test| exclusion.names(test))
             }
             None => {
-                self.test_files().excludes(index)
+                self.test_files().excluding.contains(&index)
                     || self.narrowing.is_dropped(&exclusion.selector.suite)
             }
         }
@@ -420,9 +420,8 @@ impl Tree {
 
     /// Returns whether an argument would select any of these tests in a suite.
     fn selects(&self, text: &str, suite: &str, names: &[&str]) -> bool {
-        let context = SelectionContext::new(&self.project);
-        let known: Vec<String> = self.directories.iter().cloned().collect();
-        let selectors = context.selectors_of_text(text, &known);
+        let known = self.directories.iter().cloned().collect();
+        let selectors = SelectionContext::new(&self.project, known).selectors_of_text(text);
         let filter = NameFilter::new(
             selectors
                 .iter()

@@ -1,6 +1,6 @@
 //! Opens a tree. Every error that can be detected before a test runs is detected here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::with_bytes_shown;
@@ -48,18 +48,16 @@ impl Tree {
 
         // Suites are selected and filtered by name only. Opening a suite may run a program to list
         // its tests, so suites whose tests are all excluded are never opened.
-        let context = SelectionContext::new(&project);
+        let context = SelectionContext::read(&project)?;
         let Selected {
             selectors,
             suites: mut chosen,
-            directories,
-            known,
             exclusions,
             unsupported,
             name_part,
         } = context.select(&mut notes.warnings)?;
         notes.add_unsupported(unsupported, &run);
-        let mut narrowing = Narrowing::new(&run, exclusions, &known)?;
+        let mut narrowing = Narrowing::new(&run, exclusions, &context.known)?;
         chosen.retain(|suite| narrowing.keeps_suite(&suite.name));
         let mut of_tests = Vec::new();
         let mut with_declared_variants = Vec::new();
@@ -94,7 +92,10 @@ impl Tree {
             syntax: run.rules.syntax,
             keywords: run.keywords.as_deref(),
         };
-        let given = expectations(context, &directories, reading)?;
+        let given = expectations(&context, reading)?;
+        let SelectionContext {
+            directories, known, ..
+        } = context;
         let opener = Opener {
             run: &run,
             reading,
@@ -320,7 +321,8 @@ fn resolve_unknown_code(
         if let Some(UnknownCode { path, unreadable }) = unknown
             && let Some(upstream_suite) = upstream_suites.next()
         {
-            let (name, path) = (&suite.name, path.display());
+            let path = path.display();
+            let mut rejection = None;
             match (upstream_suite, unreadable) {
                 (Ok(upstream_suite), _) => {
                     unknown_judging = unknown_judging.or(upstream_suite.unknown_judging());
@@ -334,22 +336,16 @@ fn resolve_unknown_code(
                     cast_doubt(&mut suite, doubt);
                 }
                 (Err(QueryError::NotQueried(why)), Some(unreadable)) => {
-                    let reason = format!(
+                    rejection = Some(format!(
                         "{path}: {unreadable}, and it was not queried for its tests: {why}"
-                    );
-                    notes
-                        .gaps
-                        .refused
-                        .push(format!("the suite {name} is rejected: {reason}"));
-                    continue;
+                    ));
                 }
-                (Err(QueryError::Unusable(reason)), _) => {
-                    notes
-                        .gaps
-                        .refused
-                        .push(format!("the suite {name} is rejected: {reason}"));
-                    continue;
-                }
+                (Err(QueryError::Unusable(reason)), _) => rejection = Some(reason),
+            }
+            if let Some(reason) = rejection {
+                let message = format!("the suite {} is rejected: {reason}", suite.name);
+                notes.gaps.refused.push(message);
+                continue;
             }
         }
         if let Some(code) = unknown_judging {
@@ -458,7 +454,8 @@ fn with_suite_variants(
     Ok(variants)
 }
 
-fn names(variants: &[Variant]) -> Vec<&str> {
+/// Returns the names of these variants.
+pub(super) fn names(variants: &[Variant]) -> Vec<&str> {
     variants
         .iter()
         .map(|variant| variant.name.as_str())
@@ -468,12 +465,11 @@ fn names(variants: &[Variant]) -> Vec<&str> {
 /// Reads the files given with `--expectations`, and then those of `--skip-list`, which override
 /// them.
 fn expectations(
-    context: SelectionContext<'_>,
-    directories: &BTreeSet<String>,
+    context: &SelectionContext<'_>,
     reading: Reading<'_>,
 ) -> Result<Vec<Arc<EntryFile>>, OpenError> {
     let run = context.run;
-    let suites: Vec<&str> = directories.iter().map(String::as_str).collect();
+    let suites: Vec<&str> = context.directories.iter().map(String::as_str).collect();
     let mut files = Vec::new();
     let SuiteOptions {
         expectations,

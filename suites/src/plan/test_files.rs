@@ -1,5 +1,7 @@
 //! A compact table of the selected tests in start order, before variants are applied.
 
+use std::collections::BTreeSet;
+
 use super::narrow::Narrowing;
 use super::tree::Suite;
 use crate::expectations::Outcomes;
@@ -51,14 +53,14 @@ pub struct TestFiles {
     /// The tests in the order they start. Suites are in the order of selection, tests in the order
     /// of the walk.
     list: Vec<TestRow>,
-    /// For each selector, whether it matched a test.
-    matched: Vec<bool>,
+    /// The indices of the selectors that matched a test.
+    pub matched: BTreeSet<usize>,
     /// The number of tests that selectors matched.
     pub selected: usize,
     /// How many of those `--exclude` removed.
     pub excluded: usize,
-    /// For each selector of `--exclude`, whether it matched one of these tests.
-    excluding: Vec<bool>,
+    /// The indices of the `--exclude` selectors that matched one of these tests.
+    pub excluding: BTreeSet<usize>,
     /// Messages for the user from the walk.
     pub warnings: Vec<String>,
     /// The first directory that could not be read, in which case tests may be missing.
@@ -66,31 +68,17 @@ pub struct TestFiles {
 }
 
 impl TestFiles {
-    /// Discovers the suites' tests that pass `narrowing`, and sorts them by `order`. `selectors` is
-    /// the number of selectors.
-    pub fn find(
-        suites: &[Suite],
-        selectors: usize,
-        narrowing: &Narrowing,
-        order: StartOrder,
-    ) -> Self {
-        let empty = || {
-            let excluding = vec![false; narrowing.exclusions.len()];
-            Self {
-                matched: vec![false; selectors],
-                excluding,
-                ..Self::default()
-            }
-        };
+    /// Discovers the suites' tests that pass `narrowing`, and sorts them by `order`.
+    pub fn find(suites: &[Suite], narrowing: &Narrowing, order: StartOrder) -> Self {
         let parts = map_in_parallel(suites, WALKERS, |index, suite| {
-            let mut part = empty();
+            let mut part = Self::default();
             part.find_in(suite, u16::try_from(index).unwrap_or(u16::MAX), narrowing);
             part
         });
         let mut test_files = parts
             .into_iter()
             .reduce(Self::followed_by)
-            .unwrap_or_else(empty);
+            .unwrap_or_default();
         // These sorts are stable, so that each part keeps its order.
         match order {
             StartOrder::Found => {}
@@ -121,8 +109,10 @@ impl TestFiles {
         let exclusions = narrowing.excluded(&suite.name);
         let narrows = !narrowing.is_empty();
         let mut visit = |name: &str, key: TestKey| {
-            let matches = |filter: &NameFilter, marks: &mut [bool]| {
-                let mark = |selector: usize| marks[selector] = true;
+            let matches = |filter: &NameFilter, marks: &mut BTreeSet<usize>| {
+                let mark = |selector: usize| {
+                    marks.insert(selector);
+                };
                 if key == TestKey::UPSTREAM_ONLY {
                     filter.matches_with_ancestors(name, mark)
                 } else {
@@ -188,14 +178,8 @@ impl TestFiles {
         };
         self.list.extend(next.list.into_iter().filter_map(moved));
         self.names.push_str(&next.names);
-        for (all, own) in [
-            (&mut self.matched, next.matched),
-            (&mut self.excluding, next.excluding),
-        ] {
-            for (all, own) in all.iter_mut().zip(own) {
-                *all |= own;
-            }
-        }
+        self.matched.extend(next.matched);
+        self.excluding.extend(next.excluding);
         self.selected += next.selected;
         self.excluded += next.excluded;
         self.warnings.extend(next.warnings);
@@ -219,15 +203,5 @@ impl TestFiles {
     /// Returns all tests with their numbers.
     pub fn iter(&self) -> impl Iterator<Item = (u32, &TestRow)> {
         (0..).zip(&self.list)
-    }
-
-    /// Whether a selector matched any test.
-    pub fn matched(&self, selector: usize) -> bool {
-        self.matched.get(selector).copied().unwrap_or_default()
-    }
-
-    /// Whether an `--exclude` selector removed any test.
-    pub fn excludes(&self, exclusion: usize) -> bool {
-        self.excluding.get(exclusion).copied().unwrap_or_default()
     }
 }

@@ -8,6 +8,7 @@ use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
 use super::instance::{Instance, InstanceKey, Listed, SkipReason};
 use super::narrow::Narrowing;
+use super::open::names;
 use super::project::Project;
 use super::test::{Cache, Skipped, Test};
 use super::test_files::{StartOrder, TestFiles};
@@ -179,11 +180,7 @@ impl Tree {
         let suites: Vec<&str> = opened
             .chain(narrowing.dropped.iter().map(String::as_str))
             .collect();
-        let variants: Vec<&str> = self
-            .variants
-            .iter()
-            .map(|variant| variant.name.as_str())
-            .collect();
+        let variants = names(&self.variants);
         let all_excluded = found.selected == found.excluded && !narrowing.any_filtered;
         Some(narrowing.nothing_left(&run.options, all_excluded, &suites, &variants))
     }
@@ -198,7 +195,7 @@ impl Tree {
             } else {
                 StartOrder::First(self.slow_outcomes())
             };
-            TestFiles::find(&self.suites, self.selectors.len(), &self.narrowing, order)
+            TestFiles::find(&self.suites, &self.narrowing, order)
         })
     }
 

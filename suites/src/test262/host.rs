@@ -148,7 +148,6 @@ impl HostFile {
 #[serde(deny_unknown_fields)]
 pub(super) struct GoalFile {
     pub args: Vec<String>,
-    #[serde(default)]
     pub harness: Option<String>,
     pub file: String,
 }

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
-use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program, SmokeTest};
+use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program, Recipe, SmokeTest};
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
 
@@ -156,13 +156,6 @@ impl Draft {
         self.facts.iter().any(|own| own == fact)
     }
 
-    fn missing_members(&self) -> Vec<String> {
-        let missing = MEMBERS.iter().filter(|(member, ..)| !self.has(member));
-        missing
-            .map(|(member, ..)| format!("$262.{member}"))
-            .collect()
-    }
-
     /// Returns the missing capabilities that cause tests to be skipped.
     fn lacks(&self) -> Vec<String> {
         let mut lacks = Vec::new();
@@ -175,7 +168,11 @@ impl Draft {
         if self.error_type.is_none() || !self.names_syntax_errors {
             lacks.push("error names".into());
         }
-        lacks.extend(self.missing_members());
+        for (member, ..) in MEMBERS {
+            if !self.has(member) {
+                lacks.push(format!("$262.{member}"));
+            }
+        }
         lacks
     }
 
@@ -351,9 +348,7 @@ impl ShellProbe {
         run: &RunFacts,
         smoke_test: &SmokeTest,
     ) -> Result<Output, HostError> {
-        let root = run.root();
-        let files = smoke_test.recipe.assemble(root, |path| root.read(path));
-        let files = files.map_err(|error| self.error(error.source))?;
+        let files = self.assemble(&smoke_test.recipe, run.root())?;
         self.run(&smoke_test.args[run.build.extra_flags.len()..], files)
     }
 
@@ -661,9 +656,7 @@ impl ShellProbe {
         let root = ReadRoot::restricted(self.dir.path(), []).map_err(|error| self.error(error))?;
         let file = format!("test/{name}.js");
         let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code).into_bytes();
-        self.files
-            .replace(file.as_ref(), &text)
-            .map_err(|error| self.error(error))?;
+        self.write(&file, &text)?;
         let matter = Frontmatter::read(&text).unwrap_or_default();
         // The checks for fake errors mention errors, but none of them copies an error tag, so they
         // can run with one.
@@ -688,14 +681,23 @@ impl ShellProbe {
         else {
             return Ok(None);
         };
-        let mut files = invocation
-            .recipe
-            .assemble(&root, |path| root.read(path))
-            .map_err(|error| self.error(error.source))?;
+        let mut files = self.assemble(&invocation.recipe, &root)?;
         // A module runs in place, so its source is not part of the cache key. Append the title to
         // keep attempts distinct.
         files.file.extend(format!("\n// {}\n", check.title).bytes());
         Ok(Some((invocation.judge, self.run(&invocation.args, files)?)))
+    }
+
+    /// Assembles a recipe from the files below `root`.
+    fn assemble(&self, recipe: &Recipe, root: &ReadRoot) -> Result<Assembled, HostError> {
+        let files = recipe.assemble(root, |path| root.read(path));
+        files.map_err(|error| self.error(error.source))
+    }
+
+    /// Writes a file in the stand-in checkout.
+    fn write(&self, path: impl AsRef<Path>, bytes: &[u8]) -> Result<(), HostError> {
+        let written = self.files.replace(path.as_ref(), bytes);
+        written.map_err(|error| self.error(error))
     }
 
     fn timeout(&self) -> Duration {
@@ -731,15 +733,9 @@ impl ShellProbe {
         if let Some(output) = self.outputs.borrow().get(&attempt) {
             return Ok(output.clone());
         }
-        self.files
-            .replace(COMPILED.as_ref(), &files.file)
-            .map_err(|error| self.error(error))?;
-        self.files
-            .replace(
-                &harness_path(COMPILED.as_ref()),
-                &files.harness.unwrap_or_default(),
-            )
-            .map_err(|error| self.error(error))?;
+        self.write(COMPILED, &files.file)?;
+        let harness = files.harness.unwrap_or_default();
+        self.write(harness_path(COMPILED.as_ref()), &harness)?;
         let output = Output::from(
             self.listings
                 .run(&command)

@@ -111,11 +111,11 @@ impl ReadAhead {
             );
             at += line.len();
         }
-        self.text = if self.text.is_empty() {
-            text
+        if self.text.is_empty() {
+            self.text = text;
         } else {
-            std::mem::take(&mut self.text) + &text
-        };
+            self.text.push_str(&text);
+        }
     }
 
     /// Returns the stamp and the facts of a test.

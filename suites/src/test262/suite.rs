@@ -186,8 +186,7 @@ impl SuiteKind for Arc<Test262Suite> {
         Ok(Needs {
             paths,
             engines,
-            native: false,
-            may_read_whole_tree: false,
+            ..Needs::default()
         })
     }
 }

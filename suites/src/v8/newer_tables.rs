@@ -24,7 +24,7 @@ use crate::kit::options::Options;
 use crate::kit::owned;
 use crate::syntax::python::{Module, ModuleValue};
 
-/// The script that imports the modules and prints an [`Evaluated`].
+/// The script that imports the modules and prints the fields of a [`TableReader`].
 const SCRIPT: PythonScript = PythonScript {
     purpose: "reads the tables of tools/testrunner",
     source: include_str!("newer_tables.py"),
@@ -34,17 +34,6 @@ const SCRIPT: PythonScript = PythonScript {
 
 /// The files that define tables.
 const FILES: [&str; 4] = [VARIANTS_FILE, STANDARD_RUNNER, BASE_RUNNER, BUILD_CONFIG];
-
-/// The script's output.
-#[derive(Deserialize)]
-struct Evaluated {
-    /// The constants of each of [`FILES`], by name.
-    modules: BTreeMap<String, BTreeMap<String, ModuleValue>>,
-    /// The build modes that are constants, by label. The debug mode is computed by code.
-    modes: BTreeMap<String, ModeConfig>,
-    factors: Option<Vec<(String, f64)>>,
-    status_words: Option<StatusVocabulary>,
-}
 
 /// What a build mode adds to each test.
 #[derive(Deserialize)]
@@ -140,13 +129,15 @@ impl TableProblems {
 }
 
 /// Extracts tables from the tree's modules, and records any problems.
-#[derive(Default)]
+#[derive(Default, Deserialize)]
 struct TableReader {
-    /// The modules, by file.
+    /// The constants of each of [`FILES`].
     modules: BTreeMap<String, Module>,
+    /// The build modes that are constants, by label. The debug mode is computed by code.
     modes: BTreeMap<String, ModeConfig>,
     factors: Option<Vec<(String, f64)>>,
     status_words: Option<StatusVocabulary>,
+    #[serde(skip)]
     problems: TableProblems,
 }
 
@@ -158,23 +149,7 @@ impl TableReader {
 
     fn from_python(options: &Options) -> Result<Self, ListError> {
         let output = SCRIPT.run(Vec::new(), &options.listings)?;
-        let Evaluated {
-            modules,
-            modes,
-            factors,
-            status_words,
-        } = output.values().next().ok_or(ListError::Silent)??;
-        let modules = modules
-            .into_iter()
-            .map(|(file, values)| (file, values.into()))
-            .collect();
-        let mut reader = Self {
-            modules,
-            modes,
-            factors,
-            status_words,
-            ..Self::default()
-        };
+        let mut reader: Self = output.values().next().ok_or(ListError::Silent)??;
         reader.problems.unexpected_output = output.other_line().map(|line| {
             format!("python3 printed more than the tables of tools/testrunner; ignored: {line}")
         });

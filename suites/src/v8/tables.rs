@@ -195,18 +195,15 @@ impl Tables {
             },
         };
         let names = || -> Vec<String> { all.iter().map(|variant| variant.name.clone()).collect() };
-        let aliases = match runner.lists("VARIANT_ALIASES")? {
-            Some(mut aliases) => {
-                let exhaustive = runner.strings("EXHAUSTIVE_VARIANTS")?;
-                aliases.push(("exhaustive".into(), exhaustive.unwrap_or_else(names)));
-                aliases
-            }
+        let mut aliases = match runner.lists("VARIANT_ALIASES")? {
+            Some(aliases) => aliases,
             None => {
                 let dev = runner.strings("VARIANTS")?.unwrap_or_else(names);
-                let exhaustive = runner.strings("EXHAUSTIVE_VARIANTS")?.unwrap_or_else(names);
-                vec![("dev".into(), dev), ("exhaustive".into(), exhaustive)]
+                vec![("dev".into(), dev)]
             }
         };
+        let exhaustive = runner.strings("EXHAUSTIVE_VARIANTS")?.unwrap_or_else(names);
+        aliases.push(("exhaustive".into(), exhaustive));
         // V8 6.5 has the tables of modes and groups in base_runner.py.
         let base = TableFile::open(root, BASE_RUNNER)?;
         let own = |name: &'static str| match runner.strings(name)? {

@@ -13,6 +13,7 @@ use flotilla_messages::subtests::{WPT, split_variant};
 use flotilla_os::{PathExt, ReadRoot};
 
 use self::case::smoke_test;
+use self::server::Server;
 use self::suite::WptSuite;
 use crate::expectations::StatusFile;
 use crate::files::select::{Origin, Pattern, Selector};
@@ -97,11 +98,13 @@ impl WptLoader {
     fn suite(&self) -> Result<WptSuite, OpenError> {
         // The probe's note is only relevant to test262.
         let (host, _) = host_of(&self.run)?;
-        Ok(WptSuite::new(
-            Arc::clone(&self.run),
-            self.checkout.clone(),
+        Ok(WptSuite {
+            run: Arc::clone(&self.run),
+            checkout: self.checkout.clone(),
             host,
-        ))
+            program: self.run.engine(),
+            server: Server::find(self.run.root(), &self.checkout),
+        })
     }
 
     fn open(&self, opening: &OpenContext<'_>) -> Result<Opened, OpenError> {

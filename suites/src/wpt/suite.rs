@@ -39,17 +39,6 @@ pub struct WptSuite {
 }
 
 impl WptSuite {
-    /// Opens the suite of a checkout.
-    pub fn new(run: Arc<RunFacts>, checkout: ReadRoot, host: Host) -> Self {
-        Self {
-            program: run.engine(),
-            server: Server::find(run.root(), &checkout),
-            run,
-            checkout,
-            host,
-        }
-    }
-
     /// Converts a path below the checkout to the form that recipes use: relative to the root, or
     /// absolute if it is outside the root.
     pub fn in_tree(&self, path: &str) -> String {

@@ -168,7 +168,7 @@ fn from_10_4_a_silent_webkit_test_passes() {
         ("test/webkit/a.js", ""),
     ];
     let passes = |version| match one(version, &[], "webkit", &files).judge {
-        Judge::Lines { blank_passes, .. } => blank_passes,
+        Judge::Lines(rules) => rules.blank_passes,
         other => panic!("{other:?}"),
     };
     assert!(!passes((10, 3)));

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use actix::Message;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::CloseReason;
 use flotilla_net::Endpoint;
@@ -25,7 +26,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An event reported by a [`JoinListener`].
-#[derive(Debug)]
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
 pub enum JoinEvent {
     /// A worker has connected or reconnected.
     Arrived {

@@ -85,16 +85,6 @@ pub struct Peers {
     over: bool,
 }
 
-/// This peer's backoff has elapsed, so it can be dialled again.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct PauseOver(usize);
-
-/// An event from the listener for workers.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct FromJoinListener(JoinEvent);
-
 /// The input scan has finished.
 #[derive(Message)]
 #[rtype(result = "()")]
@@ -232,9 +222,7 @@ impl Peers {
                 join_listener.address()
             ));
             let own = context.address();
-            actix_rt::spawn(
-                join_listener.serve(Rc::new(move |event| own.do_send(FromJoinListener(event)))),
-            );
+            actix_rt::spawn(join_listener.serve(Rc::new(move |event| own.do_send(event))));
         }
         if !self.options.peers.is_empty() || self.options.launch.join_listener.is_some() {
             self.scan_once(context);
@@ -355,8 +343,7 @@ impl Peers {
             gateway: self.options.gateway.clone(),
             cases: maker,
             turns: Turns::default(),
-            joins: self.scheduler.clone().recipient(),
-            executor_events: self.scheduler.clone().recipient(),
+            scheduler: self.scheduler.clone(),
             owner: context.address().recipient(),
         });
         self.job = Some(job);
@@ -438,7 +425,7 @@ impl Peers {
         match effect {
             Effect::Dial { peer, target } => self.dial(peer, target),
             Effect::Pause { peer, pause } => {
-                context.notify_later(PauseOver(peer), pause);
+                context.notify_later(Input::PauseOver(peer), pause);
             }
             Effect::Rescan(peer) => self.rescan(peer, context),
             Effect::Distrust { peer, key, reason } => {
@@ -598,10 +585,10 @@ impl Handler<ProxyEvent> for Peers {
     }
 }
 
-impl Handler<FromJoinListener> for Peers {
+impl Handler<JoinEvent> for Peers {
     type Result = ();
 
-    fn handle(&mut self, FromJoinListener(event): FromJoinListener, context: &mut Self::Context) {
+    fn handle(&mut self, event: JoinEvent, context: &mut Self::Context) {
         match event {
             JoinEvent::Arrived { id, name } => {
                 let target = Target {
@@ -629,11 +616,11 @@ impl Handler<FromJoinListener> for Peers {
     }
 }
 
-impl Handler<PauseOver> for Peers {
+impl Handler<Input> for Peers {
     type Result = ();
 
-    fn handle(&mut self, PauseOver(peer): PauseOver, context: &mut Self::Context) {
-        self.handle(Input::PauseOver(peer), context);
+    fn handle(&mut self, input: Input, context: &mut Self::Context) {
+        self.handle(input, context);
     }
 }
 

@@ -20,6 +20,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use actix::Message;
 use flotilla_messages::amount::bytes;
 use flotilla_messages::{Fingerprint, PeerRole};
 use flotilla_scheduler::Candidates;
@@ -55,7 +56,8 @@ const MAX_RESCANS: u32 = 3;
 const MAX_DIALS_AT_ONCE: usize = 24;
 
 /// The inputs of the core.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
 pub enum Input {
     /// The inputs are scanned. Use these peers, in order of preference.
     Begin(Vec<Target>),
@@ -324,7 +326,7 @@ impl RunPeer {
 }
 
 /// The peers of one run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PeersCore {
     peers: Vec<RunPeer>,
     /// Whether the run depends on peers.
@@ -359,20 +361,9 @@ impl PeersCore {
     /// which case the run ends `wait` after its last peer has left.
     pub fn new(needs_peers: bool, wait: Duration) -> Self {
         Self {
-            peers: Vec::new(),
             needs_peers,
             wait,
-            last_peer_left_at: None,
-            awaits_workers: false,
-            awaiting_workers_since: None,
-            connected_waiting: BTreeSet::new(),
-            distrusted: BTreeSet::new(),
-            reasons: Vec::new(),
-            shown: BTreeSet::new(),
-            reserve_reported: false,
-            candidates: Candidates::default(),
-            none_left: false,
-            over: false,
+            ..Self::default()
         }
     }
 

@@ -24,8 +24,8 @@ use flotilla_net::link::{
 };
 use flotilla_net::trust::identity::Identity;
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
-use flotilla_scheduler::Join;
 use flotilla_scheduler::changes::SentChanges;
+use flotilla_scheduler::{Join, Scheduler};
 use flotilla_store::inputs::{Bases, SendError, Tree};
 use tokio::sync::mpsc;
 
@@ -71,10 +71,8 @@ pub struct JobSettings {
     pub cases: Addr<CaseMaker>,
     /// The queue of workers waiting for their inputs.
     pub turns: Turns,
-    /// The recipient of the proxies' [`Join`] messages.
-    pub joins: Recipient<Join>,
-    /// The recipient of the proxies' executor events.
-    pub executor_events: Recipient<ExecutorEvent>,
+    /// Receives the joins and the events of the proxies.
+    pub scheduler: Addr<Scheduler>,
     /// The recipient of the proxies' own events.
     pub owner: Recipient<ProxyEvent>,
 }
@@ -92,7 +90,7 @@ pub struct JobInputs {
     /// Decides where each peer fetches large blobs from.
     exchange: RefCell<Exchange>,
     /// All proxies that have requested large blobs.
-    requesters: RefCell<BTreeMap<ExecutorId, Recipient<SourceAssigned>>>,
+    requesters: RefCell<BTreeMap<ExecutorId, Recipient<BlobSource>>>,
     /// Total bytes of packs sent to peers with daemons.
     packed: Cell<u64>,
     /// Cached packs for workers.
@@ -123,7 +121,7 @@ impl JobInputs {
         let requesters = self.requesters.borrow();
         for (executor, source) in change(&mut self.exchange.borrow_mut()) {
             if let Some(requester) = requesters.get(&executor) {
-                requester.do_send(SourceAssigned(source));
+                requester.do_send(source);
             }
         }
     }
@@ -204,11 +202,6 @@ pub enum ProxyEventKind {
         end: ProxyEnd,
     },
 }
-
-/// The exchange has chosen a source for some of this peer's blobs.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct SourceAssigned(BlobSource);
 
 /// A key is no longer trusted. Stops the proxy if its peer has this key.
 #[derive(Clone, Debug, Message)]
@@ -317,7 +310,7 @@ impl PeerProxy {
     }
 
     fn tell_scheduler(&self, kind: ExecutorEventKind) {
-        self.job.executor_events.do_send(ExecutorEvent {
+        self.job.scheduler.do_send(ExecutorEvent {
             executor: self.executor,
             kind,
         });
@@ -362,7 +355,7 @@ impl PeerProxy {
         match self.packet(peer).sign(identity.signing_key()) {
             Ok(bytes) => self.send(WorkMessage::Packet(bytes.into())),
             // Report the error by message, so that it is handled after the current effects.
-            Err(error) => context.notify(LocalFailure(error.to_string())),
+            Err(error) => context.notify(Input::LocalError(error.to_string())),
         }
     }
 
@@ -400,7 +393,7 @@ impl PeerProxy {
                 .exchange(|exchange| exchange.ready(self.executor, Holder { key, job }));
         }
         self.transfer(transfer::Input::Complete, context);
-        self.job.joins.do_send(Join {
+        self.job.scheduler.do_send(Join {
             executor: self.executor,
             place: Place::Peer(self.target.name.clone()),
             credit,
@@ -448,11 +441,6 @@ impl PeerProxy {
         self.transfer(transfer::Input::Queue { digests, bytes }, context);
     }
 }
-
-/// An error on this machine.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct LocalFailure(String);
 
 impl CoreActor for PeerProxy {
     type Input = Input;
@@ -636,11 +624,11 @@ impl Handler<MadeCases> for PeerProxy {
     }
 }
 
-impl Handler<LocalFailure> for PeerProxy {
+impl Handler<Input> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, LocalFailure(reason): LocalFailure, context: &mut Self::Context) {
-        self.input(Input::LocalError(reason), context);
+    fn handle(&mut self, input: Input, context: &mut Self::Context) {
+        self.input(input, context);
     }
 }
 
@@ -663,10 +651,6 @@ impl Handler<StopProxy> for PeerProxy {
         context.run_later(CLOSE_TIMEOUT, |_, context| context.stop());
     }
 }
-
-#[derive(Message)]
-#[rtype(result = "()")]
-struct FromGateway(GatewayEvent);
 
 // The three ways to reach a peer.
 impl PeerProxy {
@@ -694,7 +678,7 @@ impl PeerProxy {
             .dial(self.executor.0.into(), address, self.target.key, owner)
         {
             Ok(link) => self.link = Some(link),
-            Err(error) => context.notify(LocalFailure(error.to_string())),
+            Err(error) => context.notify(Input::LocalError(error.to_string())),
         }
     }
 
@@ -734,7 +718,7 @@ impl PeerProxy {
 
     fn start_gateway(&mut self, context: &mut Context<Self>) {
         let Some(gateway) = &self.job.gateway else {
-            context.notify(LocalFailure("there is no gateway".into()));
+            context.notify(Input::LocalError("there is no gateway".into()));
             return;
         };
         let (to_gateway, orders) = mpsc::unbounded_channel();
@@ -753,9 +737,9 @@ impl PeerProxy {
         let open = self.job.dialler.settings.open.enter();
         actix_rt::spawn(async move {
             while let Some(event) = incoming.recv().await {
-                proxy.do_send(FromGateway(event));
+                proxy.do_send(event);
             }
-            proxy.do_send(LocalFailure(
+            proxy.do_send(Input::LocalError(
                 "internal error: the gateway has stopped".into(),
             ));
             drop(open);
@@ -763,10 +747,10 @@ impl PeerProxy {
     }
 }
 
-impl Handler<FromGateway> for PeerProxy {
+impl Handler<GatewayEvent> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, FromGateway(event): FromGateway, context: &mut Self::Context) {
+    fn handle(&mut self, event: GatewayEvent, context: &mut Self::Context) {
         match event {
             _ if self.core.is_over() => {}
             GatewayEvent::Up { slots } => {
@@ -796,11 +780,6 @@ impl Handler<FromGateway> for PeerProxy {
         }
     }
 }
-
-/// A parcel that is ready to be sent.
-#[derive(Message)]
-#[rtype(result = "()")]
-struct Packed(Parcel);
 
 /// An error sending blobs.
 #[derive(Debug, thiserror::Error)]
@@ -867,7 +846,7 @@ impl PeerProxy {
                 }
                 // Wait until the pack has been passed to the link, so that packs do not pile up in
                 // the mailbox.
-                proxy.send(Packed(parcel)).await?;
+                proxy.send(parcel).await?;
             }
             Ok(())
         };
@@ -887,10 +866,10 @@ impl PeerProxy {
     }
 }
 
-impl Handler<Packed> for PeerProxy {
+impl Handler<Parcel> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, Packed(parcel): Packed, context: &mut Self::Context) {
+    fn handle(&mut self, parcel: Parcel, context: &mut Self::Context) {
         if self.core.is_over() {
             return;
         }
@@ -973,10 +952,10 @@ impl PeerProxy {
     }
 }
 
-impl Handler<SourceAssigned> for PeerProxy {
+impl Handler<BlobSource> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, SourceAssigned(source): SourceAssigned, context: &mut Self::Context) {
+    fn handle(&mut self, source: BlobSource, context: &mut Self::Context) {
         match source {
             _ if self.core.is_over() => {}
             BlobSource::Own(digests) => self.send_directly(digests, context),

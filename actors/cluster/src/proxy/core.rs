@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
+use actix::Message;
 use flotilla_execution::executor::{
     Death, ExecutorEventKind, Failed, Judged, Lease, LeaseId, LeaseResult,
 };
@@ -63,7 +64,8 @@ pub struct PeerLimits {
 }
 
 /// The inputs of a proxy.
-#[derive(Debug)]
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
 pub enum Input {
     /// The link is up: both sides have sent Hello.
     Up,
@@ -168,8 +170,9 @@ pub enum Blameless {
     Outdated,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ProxyState {
+    #[default]
     Dialling,
     Queued,
     Preparing,
@@ -193,7 +196,7 @@ enum LeaseState {
 }
 
 /// The state machine of a proxy.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct ProxyCore {
     state: ProxyState,
     /// Whether it has been reported that the peer is busy with other clients.
@@ -232,23 +235,13 @@ impl ProxyCore {
         // again.
         let blobs_left = blobs.saturating_mul(2);
         Self {
-            state: ProxyState::Dialling,
-            waits: false,
-            drains: false,
-            has_drained: false,
-            share: KnownShare::default(),
             keep_output,
             port,
-            leases: BTreeMap::new(),
             blobs_left,
-            has_asked: false,
-            stray: 0,
             output_cap: limits.output_cap,
             stall: StallWatch::new(limits.timeout, limits.debugger_time),
-            has_credit: false,
-            worked: false,
-            is_outdated: false,
             unused_ticks: Some(0),
+            ..Self::default()
         }
     }
 

@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use actix::Message;
 use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
@@ -29,7 +30,8 @@ pub struct Holder {
 }
 
 /// Where a peer should obtain some blobs.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
 pub enum BlobSource {
     /// This machine sends them.
     Own(Vec<Digest>),

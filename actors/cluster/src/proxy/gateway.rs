@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
+use actix::Message;
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_store::inputs::Tree;
@@ -38,7 +39,8 @@ pub struct GatewayJob {
 }
 
 /// What a gateway reports.
-#[derive(Debug)]
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
 pub enum GatewayEvent {
     /// The service is reachable. Precedes all messages.
     Up {

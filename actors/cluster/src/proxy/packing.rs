@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
+use actix::Message;
 use flotilla_messages::inputs::{DifferencePiece, Digest, Effort, MAX_PACK_SIZE, Pack};
 use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_os::lock;
@@ -54,7 +55,8 @@ pub(super) struct Packing {
 }
 
 /// A message with the content of blobs.
-#[derive(Debug)]
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
 pub(super) enum Parcel {
     Pack(Pack),
     /// A chunk of a delta, and the number of blob bytes that it represents.

@@ -34,7 +34,7 @@ pub(super) enum Awaited {
 }
 
 /// How long a peer has kept the run waiting.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct StallWatch {
     timeout: Duration,
     /// The time that a failed test may spend in a debugger.
@@ -51,9 +51,7 @@ impl StallWatch {
         Self {
             timeout,
             debugger_time,
-            waited: Duration::ZERO,
-            allowance: Duration::ZERO,
-            shared: false,
+            ..Self::default()
         }
     }
 

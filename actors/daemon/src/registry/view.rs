@@ -135,9 +135,9 @@ fn unusable(
         Some(Err(why)) => {
             let trusts_me =
                 trust_status.is_some_and(|trust_status| trust_status.trusts_me.is_some());
-            return Some(untrusted(key, why, trusts_me));
+            return untrusted(key, why, trusts_me);
         }
-        None => return Some(untrusted(key, &DistrustReason::NotApproved, false)),
+        None => return untrusted(key, &DistrustReason::NotApproved, false),
     }
     if let Some(peer) = record.announced() {
         let (oldest, newest) = peer.presence.protocol;
@@ -147,10 +147,7 @@ fn unusable(
                 "speaks protocol version {theirs}, this machine {}",
                 from.versions
             );
-            return Some(Unusable {
-                reason,
-                remedy: Some("update the older peerd".to_owned()),
-            });
+            return with_remedy(&reason, "update the older peerd");
         }
     }
     match (&record.link, &record.gone) {
@@ -168,7 +165,7 @@ fn unusable(
                 ..
             }),
             _,
-        ) => Some(refusing(record, trust_status, from.own)),
+        ) => refusing(record, trust_status, from.own),
         (_, Some(GoneReason::Silent)) => without_remedy("no longer seen on the network"),
         (_, Some(GoneReason::Crowded)) => without_remedy("dropped: too many unknown peers"),
         (Some(LinkView::Dialling), None) => without_remedy("connecting"),
@@ -185,10 +182,7 @@ fn unusable(
             } else {
                 OUT_OF_REACH
             };
-            Some(Unusable {
-                reason: reason.clone(),
-                remedy: Some(remedy.to_owned()),
-            })
+            with_remedy(reason, remedy)
         }
         (Some(LinkView::Down { reason, .. }), None) => {
             without_remedy(&format!("not connected: {reason}"))
@@ -198,6 +192,14 @@ fn unusable(
         }
         (Some(LinkView::None) | None, None) => without_remedy("not connected yet"),
     }
+}
+
+/// Returns an obstacle that the user can remove.
+fn with_remedy(reason: &str, remedy: &str) -> Option<Unusable> {
+    Some(Unusable {
+        reason: reason.to_owned(),
+        remedy: Some(remedy.to_owned()),
+    })
 }
 
 /// Returns an obstacle for which there is no remedy.
@@ -228,30 +230,25 @@ fn unfit(record: &PeerRecord) -> Option<Unusable> {
         return None;
     }
     let silence = format!("TCP port {} does not answer ({failure})", address.port());
-    let (reason, remedy) = if record.was_dialled_by_peer() && record.announced().is_none() {
-        (format!("reaches this machine, but its {silence}"), ONE_WAY)
+    if record.was_dialled_by_peer() && record.announced().is_none() {
+        with_remedy(&format!("reaches this machine, but its {silence}"), ONE_WAY)
     } else {
-        (silence, FIREWALL)
-    };
-    Some(Unusable {
-        reason,
-        remedy: Some(remedy.to_owned()),
-    })
+        with_remedy(&silence, FIREWALL)
+    }
 }
 
 /// Returns the obstacle for a peer that has rejected this machine's key.
-fn refusing(record: &PeerRecord, trust_status: Option<&TrustStatus>, own: Fingerprint) -> Unusable {
+fn refusing(
+    record: &PeerRecord,
+    trust_status: Option<&TrustStatus>,
+    own: Fingerprint,
+) -> Option<Unusable> {
     // This machine may have been revoked, so do not suggest approving it.
     if trusted_before(record, trust_status, own) {
-        return Unusable {
-            reason: "no longer trusts this machine".to_owned(),
-            remedy: None,
-        };
+        return without_remedy("no longer trusts this machine");
     }
-    Unusable {
-        reason: "does not trust this machine yet".to_owned(),
-        remedy: Some(format!("run `peerd approve {}` there", own.short())),
-    }
+    let remedy = format!("run `peerd approve {}` there", own.short());
+    with_remedy("does not trust this machine yet", &remedy)
 }
 
 /// Whether the peer used to trust this machine: either a link was up, which requires mutual trust,
@@ -273,24 +270,18 @@ const ONE_WAY: &str = "it may be behind NAT or a firewall; it can still use this
 /// The remedy if nothing at all is received from a peer.
 const OUT_OF_REACH: &str = "it may be off, or behind NAT or a firewall";
 
-fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Unusable {
-    let command = format!("run `peerd approve {}`", key.short());
+fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Option<Unusable> {
+    let approve = format!("`peerd approve {}`", key.short());
+    let command = format!("run {approve}");
     match why {
-        DistrustReason::NotApproved if trusts_me => Unusable {
-            reason: "not trusted, but trusts this machine".to_owned(),
-            remedy: Some(command),
-        },
-        DistrustReason::NotApproved => Unusable {
-            reason: "not trusted yet".to_owned(),
-            remedy: Some(format!(
-                "run `peerd pair` on both machines, or `peerd approve {}`",
-                key.short()
-            )),
-        },
-        other => Unusable {
-            reason: format!("not trusted: {other}"),
-            remedy: Some(command),
-        },
+        DistrustReason::NotApproved if trusts_me => {
+            with_remedy("not trusted, but trusts this machine", &command)
+        }
+        DistrustReason::NotApproved => {
+            let remedy = format!("run `peerd pair` on both machines, or {approve}");
+            with_remedy("not trusted yet", &remedy)
+        }
+        other => with_remedy(&format!("not trusted: {other}"), &command),
     }
 }
 

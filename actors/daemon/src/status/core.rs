@@ -218,7 +218,7 @@ enum PingState {
 }
 
 /// The attempt to link to one key.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Dial {
     number: u64,
     /// The port that is dialled.
@@ -373,12 +373,8 @@ impl StatusCore {
             self.dials.insert(
                 key,
                 Dial {
-                    number: 0,
-                    port: 0,
-                    first_failure: None,
                     rest: addresses.into(),
-                    up: false,
-                    closed: false,
+                    ..Dial::default()
                 },
             );
             if !self.try_next(key, effects) {

@@ -622,7 +622,7 @@ impl InputStore {
     pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<Place>, StoreError> {
         let (job, store, paths) = self.job(id)?;
         let tmp = work(paths)?.join("tmp").join(name);
-        create_private_dirs(&tmp).map_err(create_error(&tmp))?;
+        create_private_dirs(&tmp).map_err(io_error("create the directory", &tmp))?;
         // Remove the directory left by an earlier attempt that found damaged blobs.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
             remove(&earlier);
@@ -631,11 +631,8 @@ impl InputStore {
             return Err(StoreError::NoJob);
         };
         if let Some(user) = paths.user {
-            open_to_tests(user, workspace.root(), &tmp).map_err(|source| StoreError::Io {
-                doing: "open to tests",
-                path: paths.work.clone(),
-                source,
-            })?;
+            open_to_tests(user, workspace.root(), &tmp)
+                .map_err(io_error("open to tests", &paths.work))?;
         }
         job.laid = Some(update.tree().clone());
         match workspace.finish(update, store) {
@@ -727,13 +724,9 @@ impl InputStore {
 /// Returns the real path of the workspaces' directory. Tests see that path, so it is the one to
 /// replace in their output.
 fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
-    create_private_dirs(&paths.work).map_err(create_error(&paths.work))?;
+    create_private_dirs(&paths.work).map_err(io_error("create the directory", &paths.work))?;
     let found = paths.work.real_path();
-    found.map_err(|source| StoreError::Io {
-        doing: "find",
-        path: paths.work.clone(),
-        source,
-    })
+    found.map_err(io_error("find", &paths.work))
 }
 
 /// Maps the outstanding files to their sizes in the tree.
@@ -776,9 +769,9 @@ fn store_error(error: BlobError, is_shared: bool) -> StoreError {
     }
 }
 
-fn create_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
+fn io_error(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {
     move |source| StoreError::Io {
-        doing: "create the directory",
+        doing,
         path: path.to_owned(),
         source,
     }

@@ -553,20 +553,19 @@ impl Handler<ExecutorEvent> for WorkSession {
             | ExecutorEventKind::IsolatesSerial
             | ExecutorEventKind::Drained
             | ExecutorEventKind::BaselineTried(_) => return,
-            ExecutorEventKind::Finished { lease, ending }
-                if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
-            {
+            ExecutorEventKind::Finished { lease, ending } => {
+                let hold = self.deps.settings.hold_killed;
+                let is_held = !hold.is_zero() && was_killed(&ending);
                 let finished = Input::Finished {
                     lease: lease.0,
                     ending,
                 };
-                context.notify_later(finished, self.deps.settings.hold_killed);
-                return;
+                if is_held {
+                    context.notify_later(finished, hold);
+                    return;
+                }
+                finished
             }
-            ExecutorEventKind::Finished { lease, ending } => Input::Finished {
-                lease: lease.0,
-                ending,
-            },
             ExecutorEventKind::Lost { reason } => Input::Broken(reason),
             ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
             ExecutorEventKind::Ready { .. } => Input::Prepared,

@@ -63,7 +63,7 @@ pub enum Input {
 }
 
 /// The slots of this machine, and the jobs that are ready for tests.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Sharing {
     slots: u16,
     claimed: u16,
@@ -129,12 +129,8 @@ impl Sharing {
     pub fn new(slots: u16, isolated: bool) -> Self {
         Self {
             slots: slots.max(1),
-            claimed: 0,
             isolated,
-            jobs: BTreeMap::new(),
-            permit_queue: PermitQueue::default(),
-            turn: 0,
-            counted: None,
+            ..Self::default()
         }
     }
 

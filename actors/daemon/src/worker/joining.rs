@@ -42,6 +42,7 @@ impl Joining {
     /// Serves the runner until it no longer needs this worker, or cannot be reached.
     pub(super) async fn serve(self, id: &str, port: &mut WorkPort) -> Result<(), WorkerError> {
         let greeting = format!("{id} {}", host_name());
+        let seconds = self.wait.as_secs();
         let mut has_connected = false;
         let mut is_reported = false;
         let mut was_refused = false;
@@ -60,7 +61,6 @@ impl Joining {
                 }
                 Err(error @ JoinError::OtherRun(_)) => {
                     if !std::mem::replace(&mut was_refused, true) {
-                        let seconds = self.wait.as_secs();
                         (self.tell)(&format!(
                             "{error}; waiting {seconds} s for this worker's run"
                         ));
@@ -73,14 +73,12 @@ impl Joining {
                         .to_owned();
                 }
                 Err(error) if since.elapsed() >= self.wait => {
-                    let seconds = self.wait.as_secs();
                     break format!(
                         "found no runner in {seconds} s, so the run may be over: {error}"
                     );
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut is_reported, true) {
-                        let seconds = self.wait.as_secs();
                         (self.tell)(&format!("{error}; trying for {seconds} s (--join-wait)"));
                     }
                     sleep(RETRY_DELAY).await;

@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use flotilla_judge::{Masks, identify_run};
 use flotilla_messages::port::work::JudgedRun;
@@ -12,6 +11,7 @@ use flotilla_messages::{
 };
 use flotilla_os::PathExt;
 
+use super::budget::Budget;
 use crate::executor::BaselineCheck;
 
 /// The file name that stands for the built-in shell in [`Baseline::engine`].
@@ -26,26 +26,6 @@ pub(super) trait Rerun {
     /// Reruns a crashed case in a debugger, if stacks are enabled and a debugger could add
     /// information.
     fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks>;
-}
-
-/// The number of baseline checks remaining. Each check runs one passing test on the baseline.
-#[derive(Debug)]
-pub(super) struct CheckBudget(AtomicU32);
-
-impl Default for CheckBudget {
-    fn default() -> Self {
-        Self(Baseline::MAX_CHECKS.into())
-    }
-}
-
-impl CheckBudget {
-    /// Claims one check. Returns false if none are left.
-    fn claim(&self) -> bool {
-        let one_less = |left: u32| left.checked_sub(1);
-        self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
-            .is_ok()
-    }
 }
 
 /// Returns the test with its program replaced by the baseline's.
@@ -92,12 +72,12 @@ fn counterpart(baseline: &Baseline, root: &Path, case: &TestCase) -> Option<Test
 /// pass a test.
 pub(super) fn try_on(
     baseline: &Baseline,
-    budget: &CheckBudget,
+    budget: &Budget,
     root: &Path,
     case: &TestCase,
     rerun: &mut impl Rerun,
 ) -> Option<BaselineCheck> {
-    if !baseline.tolerates_failures || budget.0.load(Ordering::Relaxed) == 0 {
+    if !baseline.tolerates_failures || budget.is_exhausted() {
         return None;
     }
     let old = counterpart(baseline, root, case)?;
@@ -106,14 +86,14 @@ pub(super) fn try_on(
     }
     let why = match rerun.run(&old) {
         Ok(Some(run)) if run.judgement.outcome == Outcome::Pass => {
-            budget.0.store(0, Ordering::Relaxed);
+            budget.exhaust();
             return Some(BaselineCheck::Passed);
         }
         Ok(Some(run)) if run.judgement.outcome != Outcome::Skip => describe_failure(&run),
         Err(error) => error.to_string(),
         // A stopped or self-skipped run is inconclusive, so refund the check for another test.
         Ok(_) => {
-            budget.0.fetch_add(1, Ordering::Relaxed);
+            budget.refund();
             return None;
         }
     };
@@ -331,7 +311,7 @@ mod tests {
     fn a_baseline_is_tried_until_it_passes_but_five_times_at_most() {
         let (baseline, case) = existing();
         for (exits, baseline_checks) in [(&[FAIL, PASS, PASS][..], 2), (&[FAIL; 9], 5)] {
-            let budget = CheckBudget::default();
+            let budget = Budget::new(Baseline::MAX_CHECKS);
             let root = Path::new("/r");
             // A baseline check that is stopped does not use up the budget.
             let stopped = &mut Script::new(&[], &[]);

@@ -49,19 +49,7 @@ impl ClientPaths {
     }
 
     fn rewrite_stream(&self, stream: &mut Captured) {
-        let cut = stream.cut();
-        let (head, tail) = stream.parts();
-        let [(head, _), (tail, _)] = [head, tail].map(|part| self.replaced(part, part.len()));
-        if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
-            return;
-        }
-        let bytes = [&*head, &*tail].concat();
-        let tail = tail.len();
-        *stream = Captured {
-            total: cut.saturating_add(bytes.len() as u64),
-            bytes,
-            tail,
-        };
+        rewrite_parts(stream, |part| self.replaced(part, part.len()).0);
     }
 
     /// Replaces the paths that start before `until`. Returns the rewritten input up to `until` or
@@ -109,6 +97,24 @@ impl ClientPaths {
             }
         }
     }
+}
+
+/// Applies `rewrite` to the parts of a stream before and after its cut. It must only return a
+/// borrowed part if that is unchanged.
+pub(super) fn rewrite_parts(stream: &mut Captured, rewrite: impl Fn(&[u8]) -> Cow<'_, [u8]>) {
+    let (head, tail) = stream.parts();
+    let head = rewrite(head);
+    let tail = rewrite(tail);
+    if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
+        return;
+    }
+    let bytes = [&*head, &*tail].concat();
+    let tail = tail.len();
+    *stream = Captured {
+        total: stream.cut().saturating_add(bytes.len() as u64),
+        bytes,
+        tail,
+    };
 }
 
 /// Replaces local paths in a stream that arrives in chunks.

@@ -8,18 +8,18 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_messages::{CaseId, Cases, ExecSettings, OutputViewer, TestCase, Unrunnable};
+use flotilla_messages::{
+    Baseline, CaseId, Cases, ExecSettings, OutputViewer, TestCase, Unrunnable,
+};
 use flotilla_os::process::{Launcher, Orphans, PausedProcess, RunId, StopStage, StopSwitch};
 
-use super::baseline::CheckBudget;
+use super::budget::Budget;
 use super::client_paths::ClientPaths;
 use super::evidence::OomKills;
 use super::permits::Permits;
 use super::persistent::PersistentProcesses;
-use super::prerequisites::Setups;
-use super::prerequisites::SmokeTests;
+use super::prerequisites::{Setups, SmokeTests};
 use super::services::Services;
-use super::stacks::StackBudget;
 use crate::executor::{LeaseId, LeaseResult};
 
 /// A callback that can amend the result of a test that just finished. It may block.
@@ -72,6 +72,18 @@ impl Setup {
             review: None,
         }
     }
+
+    /// Whether a test runs in a private network namespace. `alone` is
+    /// [`Lease::alone`](crate::executor::Lease::alone).
+    pub(super) fn isolates(&self, case: &TestCase, alone: bool) -> bool {
+        let needs_network = case
+            .process
+            .as_ref()
+            .is_some_and(|process| process.needs_network);
+        // A service would be unreachable from a private network namespace.
+        let shares_network = alone || needs_network || case.service.is_some();
+        case.serial && self.isolates_serial && !shares_network
+    }
 }
 
 /// The shared state of a pool's threads. Can stop them from any thread, even after the pool's actor
@@ -89,8 +101,10 @@ pub struct Control {
     /// The warm engines.
     pub(super) engines: PersistentProcesses,
     pub(super) oom_kills: OomKills,
-    pub(super) stacks: StackBudget,
-    pub(super) baseline_checks: CheckBudget,
+    /// The remaining number of failures for which this machine collects stacks (`--stacks`).
+    pub(super) stacks: Budget,
+    /// The remaining number of baseline checks. Each runs one passing test on the baseline.
+    pub(super) baseline_checks: Budget,
     /// One stop switch per thread.
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
@@ -127,8 +141,8 @@ impl Control {
             smoke_tests: SmokeTests::new(setup.exec.smoke_tests.clone(), move |reason| {
                 report(reason);
             }),
-            stacks: StackBudget::new(setup.exec.stacks),
-            baseline_checks: CheckBudget::default(),
+            stacks: Budget::new(setup.exec.stacks),
+            baseline_checks: Budget::new(Baseline::MAX_CHECKS),
             setup,
             setups: Setups::default(),
             services: Services::default(),
@@ -272,11 +286,6 @@ impl Control {
             .collect()
     }
 
-    /// Returns the number of running tests.
-    pub fn running(&self) -> usize {
-        self.state().running.len()
-    }
-
     /// Blocks for up to `timeout` until no test is running. Returns whether the pool is idle.
     pub fn await_idle(&self, timeout: Duration) -> bool {
         let waited = self
@@ -396,7 +405,7 @@ mod tests {
         control.withdraw(&[LeaseId(1)]);
         assert!(!control.begin(LeaseId(1), switch));
         assert!(control.begin(LeaseId(2), switch));
-        assert_eq!(control.running(), 1);
+        assert_eq!(control.state().running.len(), 1);
         assert!(!control.await_idle(Duration::ZERO));
         control.end(LeaseId(2), switch);
         assert!(control.await_idle(Duration::ZERO));

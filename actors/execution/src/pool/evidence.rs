@@ -14,14 +14,13 @@ use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
-    Captured, Exit, Judgement, Outcome, Output, Reason, Recipe, SourceExcerpt, SourceLine,
-    Subtests, TestCase,
+    Exit, Judgement, Outcome, Output, Reason, SourceExcerpt, SourceLine, Subtests, TestCase,
 };
 use flotilla_os::machine::oom_kills;
 use flotilla_os::{PathExt, ReadRoot};
 
 use super::baseline::program_path;
-use super::client_paths::ClientPaths;
+use super::client_paths::{ClientPaths, rewrite_parts};
 use super::scratch_dir::read_tree_file;
 
 /// The number of context lines that reports show before and after a failing line.
@@ -49,22 +48,13 @@ impl RunEvidence<'_> {
     /// output and the failure reason, and truncates the output. Known failures are processed too,
     /// for `--show-known`.
     pub fn complete(&self, mut output: Output, mut judgement: Judgement) -> JudgedRun {
-        let Self {
-            case,
-            expected,
-            root,
-            compiled,
-            client,
-            cap,
-        } = *self;
+        let case = self.case;
         flotilla_judge::remove_reports(&case.judge, &mut output);
-        if let (Some(recipe), Some(compiled)) = (&case.recipe, compiled) {
-            map_to_source_locations(&mut output, &mut judgement, recipe, compiled, root, client);
-        }
+        self.map_to_source_locations(&mut output, &mut judgement);
         if let Some(why) = &mut judgement.why {
             *why = without_scratch_paths(why).into_owned();
         }
-        let difference = difference(case, &output, &judgement, expected);
+        let difference = difference(case, &output, &judgement, self.expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
         if is_failure && let Some(why) = &judgement.why {
             let reason = match &output.subtests {
@@ -87,13 +77,51 @@ impl RunEvidence<'_> {
                 &judgement,
             );
         }
-        output.stdout.cut_to(cap);
-        output.stderr.cut_to(cap);
+        output.stdout.cut_to(self.cap);
+        output.stderr.cut_to(self.cap);
         JudgedRun {
             output,
             judgement,
             difference,
             warm_attempt: None,
+        }
+    }
+
+    /// Replaces locations such as `COMPILED:12` with the original file and line, both in the output
+    /// and where the judge quotes it.
+    fn map_to_source_locations(&self, output: &mut Output, judgement: &mut Judgement) {
+        let (Some(recipe), Some(compiled)) = (&self.case.recipe, self.compiled) else {
+            return;
+        };
+        let root = self.root;
+        let origin = |in_harness: bool, line: Option<usize>| {
+            let (file, line) = match line {
+                None if in_harness => return None,
+                None => (recipe.test_file()?, String::new()),
+                Some(line) => {
+                    let (file, line) =
+                        recipe.origin(in_harness, line, root, |path| read_tree_file(root, path))?;
+                    (file, format!(":{line}"))
+                }
+            };
+            Some(self.shown(&root.join(file)) + &line)
+        };
+        let name = self.shown(&compiled.with_extension(""));
+        if let Some(why) = &mut judgement.why {
+            let named = renamed(why.as_bytes(), name.as_bytes(), origin);
+            *why = String::from_utf8_lossy(&named).into_owned();
+        }
+        for stream in [&mut output.stdout, &mut output.stderr] {
+            rewrite_parts(stream, |part| renamed(part, name.as_bytes(), origin));
+        }
+    }
+
+    /// Returns a path as it appears in the output: the client's path, if there is a client.
+    fn shown(&self, path: &Path) -> String {
+        let text = path.display().to_string();
+        match self.client {
+            Some(client) => client.rewrite_text(text),
+            None => text,
         }
     }
 
@@ -157,10 +185,7 @@ impl RunEvidence<'_> {
             .case
             .source_file()
             .and_then(|file| self.root.text(file));
-        let mut root = self.root.display().to_string();
-        if let Some(client) = self.client {
-            root = client.rewrite_text(root);
-        }
+        let root = self.shown(self.root);
         let failure = FailedAttempt {
             case: self.case,
             output,
@@ -274,54 +299,6 @@ pub fn expected_output(
             Ok(Some(Vec::new()))
         }
         Err(source) => Err(ExpectedFileError { path, source }),
-    }
-}
-
-/// Replaces locations such as `COMPILED:12` with the original file and line, both in the output and
-/// where the judge quotes it. `compiled` is the path of the generated file. If there is a `client`,
-/// the output already uses its paths.
-fn map_to_source_locations(
-    output: &mut Output,
-    judgement: &mut Judgement,
-    recipe: &Recipe,
-    compiled: &Path,
-    root: &ReadRoot,
-    client: Option<&ClientPaths>,
-) {
-    let shown = |path: &Path| {
-        let text = path.display().to_string();
-        client.map_or_else(|| text.clone(), |client| client.rewrite_text(text.clone()))
-    };
-    let origin = |in_harness: bool, line: Option<usize>| {
-        let (file, line) = match line {
-            None if in_harness => return None,
-            None => (recipe.test_file()?, String::new()),
-            Some(line) => {
-                let (file, line) =
-                    recipe.origin(in_harness, line, root, |path| read_tree_file(root, path))?;
-                (file, format!(":{line}"))
-            }
-        };
-        Some(shown(&root.join(file)) + &line)
-    };
-    let name = shown(&compiled.with_extension(""));
-    if let Some(why) = &mut judgement.why {
-        let named = renamed(why.as_bytes(), name.as_bytes(), origin);
-        *why = String::from_utf8_lossy(&named).into_owned();
-    }
-    for stream in [&mut output.stdout, &mut output.stderr] {
-        let (head, tail) = stream.parts();
-        let [head, tail] = [head, tail].map(|part| renamed(part, name.as_bytes(), origin));
-        if let (Cow::Borrowed(_), Cow::Borrowed(_)) = (&head, &tail) {
-            continue;
-        }
-        let bytes = [&*head, &*tail].concat();
-        let tail = tail.len();
-        *stream = Captured {
-            total: stream.cut().saturating_add(bytes.len() as u64),
-            bytes,
-            tail,
-        };
     }
 }
 

@@ -18,6 +18,7 @@ use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, Order
 
 mod attempt;
 mod baseline;
+mod budget;
 mod client_paths;
 mod control;
 mod debugging;
@@ -63,9 +64,9 @@ impl LocalPool {
         cases: Arc<dyn Cases>,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<Self> {
-        let event_sink = Arc::new(move |event| scheduler.do_send(event));
+        let event_sink = Arc::new(move |kind| scheduler.do_send(ExecutorEvent { executor, kind }));
         Ok(Self {
-            threads: PoolThreads::start(executor, slots, setup, event_sink)?,
+            threads: PoolThreads::start(slots, setup, event_sink)?,
             cases,
         })
     }
@@ -113,7 +114,6 @@ impl Handler<Order> for LocalPool {
 
 /// A set of threads with one [`ProcessRunner`] each. The runners answer leases directly.
 pub struct PoolThreads {
-    executor: ExecutorId,
     runners: Addr<ProcessRunner>,
     control: Arc<Control>,
     event_sink: EventSink,
@@ -125,20 +125,14 @@ impl PoolThreads {
     ///
     /// # Errors
     /// Fails if the process is out of file descriptors or threads.
-    pub fn start(
-        executor: ExecutorId,
-        slots: NonZeroUsize,
-        setup: Setup,
-        event_sink: EventSink,
-    ) -> io::Result<Self> {
+    pub fn start(slots: NonZeroUsize, setup: Setup, event_sink: EventSink) -> io::Result<Self> {
         let control = Arc::new(Control::new(slots, setup)?);
         let threads = slots.get();
         let shared = Arc::clone(&control);
         let sink = Arc::clone(&event_sink);
-        let runner = move || ProcessRunner::new(executor, Arc::clone(&shared), Arc::clone(&sink));
+        let runner = move || ProcessRunner::new(Arc::clone(&shared), Arc::clone(&sink));
         let runners = starting_threads(move || SyncArbiter::start(threads, runner))?;
         Ok(Self {
-            executor,
             runners,
             control,
             event_sink,
@@ -166,12 +160,8 @@ impl Drop for PoolThreads {
     /// stopped.
     fn drop(&mut self) {
         self.control.stop(true);
-        let what = ExecutorEventKind::Lost {
+        (self.event_sink)(ExecutorEventKind::Lost {
             reason: "the local pool has stopped".into(),
-        };
-        (self.event_sink)(ExecutorEvent {
-            executor: self.executor,
-            kind: what,
         });
     }
 }

@@ -23,10 +23,7 @@ impl<K: Clone + Ord, V> OnceMap<K, V> {
     /// Returns the cell for a key. It holds `None` until a thread locks and initialises it.
     pub(super) fn cell(&self, key: &K) -> Arc<Mutex<Option<V>>> {
         let mut cells = lock(&self.cells);
-        match cells.get(key) {
-            Some(cell) => Arc::clone(cell),
-            None => Arc::clone(cells.entry(key.clone()).or_default()),
-        }
+        Arc::clone(cells.entry(key.clone()).or_default())
     }
 
     /// Removes all values. Each is dropped once no thread is using it.

@@ -12,13 +12,11 @@ use flotilla_os::process::Worker;
 use super::attempt::Attempt;
 use super::control::{Control, LeasedTest, QueuedTest};
 use super::scratch_dir::ScratchDir;
-use crate::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult, panic_text,
-};
+use crate::executor::{ExecutorEventKind, Failed, LeaseId, LeaseResult, panic_text};
 
 /// Receives a pool's events, on the pool's threads, and forwards them to the scheduler or to a job
 /// process's pipe.
-pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
+pub type EventSink = Arc<dyn Fn(ExecutorEventKind) + Send + Sync>;
 
 /// A request to run the next queued lease. The result is sent to the pool's scheduler.
 #[derive(Message)]
@@ -28,7 +26,6 @@ pub struct RunNext;
 /// An actor that runs one process at a time. A `SyncArbiter` runs one per slot, each on a dedicated
 /// thread.
 pub struct ProcessRunner {
-    executor: ExecutorId,
     control: Arc<Control>,
     slot: usize,
     /// Created lazily for the first test.
@@ -46,9 +43,8 @@ struct SlotResources {
 
 impl ProcessRunner {
     /// Creates the runner of the next free slot of a pool.
-    pub(super) fn new(executor: ExecutorId, control: Arc<Control>, event_sink: EventSink) -> Self {
+    pub(super) fn new(control: Arc<Control>, event_sink: EventSink) -> Self {
         Self {
-            executor,
             slot: control.next_slot(),
             control,
             resources: None,
@@ -78,10 +74,7 @@ impl Handler<RunNext> for ProcessRunner {
         }
         // Sending needs no backpressure: each lease that the scheduler assigned causes at most
         // three messages, so they cannot pile up.
-        (self.event_sink)(ExecutorEvent {
-            executor: self.executor,
-            kind: ExecutorEventKind::Finished { lease, ending },
-        });
+        (self.event_sink)(ExecutorEventKind::Finished { lease, ending });
     }
 }
 
@@ -102,16 +95,14 @@ impl ProcessRunner {
         let mut serial_lock = None;
         let mut name = None;
         let event_sink = Arc::clone(&self.event_sink);
-        let executor = self.executor;
         let mut started = |case: &TestCase| {
             name = Some(case.name.clone());
             switch.output.starts(&case.name);
-            let kind = ExecutorEventKind::Started {
+            event_sink(ExecutorEventKind::Started {
                 lease,
                 name: case.name.clone(),
                 timeout: case.timeout,
-            };
-            event_sink(ExecutorEvent { executor, kind });
+            });
         };
         let attempted = catch_unwind(AssertUnwindSafe(|| {
             let resources = match self.resources() {
@@ -128,12 +119,10 @@ impl ProcessRunner {
                 }
             };
             let attempt = Attempt {
-                on_baseline_check: &|check| {
-                    let kind = ExecutorEventKind::BaselineTried(check);
-                    event_sink(ExecutorEvent { executor, kind });
-                },
+                on_baseline_check: &|check| event_sink(ExecutorEventKind::BaselineTried(check)),
                 control: &control,
                 lease,
+                isolated: control.setup.isolates(&case, alone),
                 switch,
                 worker: &mut resources.worker,
                 scratch_dir: &mut resources.scratch_dir,
@@ -142,7 +131,7 @@ impl ProcessRunner {
                 serial_lock: &mut serial_lock,
                 started: Some(&mut started),
             };
-            attempt.run(case, alone)
+            attempt.run(case)
         }));
         let result = attempted.unwrap_or_else(|panic| {
             // The panic may have left the resources in any state, so the next test gets new ones.

@@ -85,14 +85,11 @@ impl ScratchDir {
     /// Creates the scratch directory for `slot`, inside the pool's directory `scratch`. Nothing is
     /// created on disk until it is needed.
     pub fn new(scratch: &Path, slot: usize) -> Self {
-        let dir = scratch.join(format!("compiled-{slot}"));
-        let file = ReusedFile::default();
-        let harness = ReusedFile::default();
         Self {
             scratch: scratch.to_owned(),
-            dir,
-            file,
-            harness,
+            dir: scratch.join(format!("compiled-{slot}")),
+            file: ReusedFile::default(),
+            harness: ReusedFile::default(),
             shared: SharedFiles::default(),
             links: Vec::new(),
             slot,

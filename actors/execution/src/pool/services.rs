@@ -15,6 +15,7 @@ use flotilla_os::process::{
 };
 use flotilla_os::{WriteRoot, lock};
 
+use super::control::Setup;
 use super::once_map::OnceMap;
 use super::prerequisites::output_tail;
 
@@ -33,7 +34,7 @@ const LIMITS: Limits = Limits {
     cap: 16 << 10,
 };
 /// The lease ID in the marker of a service's processes. Never used by a test.
-pub(super) const LEASE: LeaseId = LeaseId(u64::MAX);
+const LEASE: LeaseId = LeaseId(u64::MAX);
 
 /// Why the tests of a service have no verdict on this machine.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -53,18 +54,6 @@ impl ServiceError {
     }
 }
 
-/// The context that the pool provides for running a service.
-pub(super) struct ServiceContext {
-    /// The directory and environment of the command.
-    pub launcher: Launcher,
-    /// The built-in shell's command.
-    pub builtin: Vec<std::ffi::OsString>,
-    /// The marker of its processes.
-    pub marker: String,
-    /// The pool's directory, where the service's configuration file is written.
-    pub scratch: PathBuf,
-}
-
 /// A service's process. It is killed when this is dropped.
 struct Server {
     access: ServiceAccess,
@@ -75,26 +64,26 @@ struct Server {
 
 impl Server {
     /// Starts the process on free ports.
-    fn spawn(service: &Service, context: &ServiceContext) -> io::Result<Self> {
+    fn spawn(service: &Service, setup: &Setup) -> io::Result<Self> {
         let ports = free_ports(service.ports)?;
         let name = format!("service-{}", ports.first().unwrap_or(&0));
         let mut certificate = None;
         if service.has_certificate {
-            certificate = Some(write_certificate(&name, context)?);
+            certificate = Some(write_certificate(&name, setup)?);
         }
         let access = ServiceAccess { ports, certificate };
         let mut command = access.fill_command(&service.command);
         if let Some(text) = &service.file {
-            let file = write_file(&name, &filled_config(text, &access), context)?;
+            let file = write_file(&name, &filled_config(text, &access), setup)?;
             for arg in command.args.iter_mut().filter(|arg| **arg == Arg::Compiled) {
                 *arg = Arg::Text(file.to_string_lossy().into_owned());
             }
         }
         let switch = Arc::new(StopSwitch::new()?);
         let worker = Worker::new()?.unviewed();
-        let launcher = context.launcher.clone();
-        let argv = command.argv(launcher.root(), &context.builtin);
-        let marker = context.marker.clone();
+        let launcher = setup.launcher.clone();
+        let argv = command.argv(launcher.root(), &setup.builtin);
+        let marker = setup.run.value(LEASE);
         let stop = Arc::clone(&switch);
         let supervise = move || {
             let SetupCommand { env, unset_env, .. } = &command;
@@ -190,13 +179,13 @@ fn free_ports(count: usize) -> io::Result<Vec<u16>> {
 }
 
 /// Creates a self-signed certificate for loopback and its key. Returns the path of the certificate.
-fn write_certificate(name: &str, context: &ServiceContext) -> io::Result<String> {
+fn write_certificate(name: &str, setup: &Setup) -> io::Result<String> {
     let hosts = ["localhost".into(), Ipv4Addr::LOCALHOST.to_string()];
     let created = rcgen::generate_simple_self_signed(hosts).map_err(io::Error::other)?;
     let name = format!("{name}.pem");
     let key = created.signing_key.serialize_pem();
-    write_file(&format!("{name}{KEY_SUFFIX}"), &key, context)?;
-    let path = write_file(&name, &created.cert.pem(), context)?;
+    write_file(&format!("{name}{KEY_SUFFIX}"), &key, setup)?;
+    let path = write_file(&name, &created.cert.pem(), setup)?;
     Ok(System::HOST.with_slashes(&path.to_string_lossy()).into())
 }
 
@@ -213,18 +202,18 @@ fn filled_config(text: &str, access: &ServiceAccess) -> String {
 }
 
 /// Writes a file of a service, and returns its path.
-fn write_file(name: &str, text: &str, context: &ServiceContext) -> io::Result<PathBuf> {
-    scratch::make(&context.scratch)?;
-    WriteRoot::open(&context.scratch)?.replace(name.as_ref(), text.as_bytes())?;
-    Ok(context.scratch.join(name))
+fn write_file(name: &str, text: &str, setup: &Setup) -> io::Result<PathBuf> {
+    scratch::make(&setup.scratch)?;
+    WriteRoot::open(&setup.scratch)?.replace(name.as_ref(), text.as_bytes())?;
+    Ok(setup.scratch.join(name))
 }
 
 /// Starts a service, and waits until it is ready. Returns `None` if `switch` is raised meanwhile.
-fn start(service: &Service, context: &ServiceContext, switch: &StopSwitch) -> Option<ServiceState> {
+fn start(service: &Service, setup: &Setup, switch: &StopSwitch) -> Option<ServiceState> {
     let timeout = service.command.timeout;
     let mut how = String::new();
     for _ in 0..MAX_STARTS {
-        let mut server = match Server::spawn(service, context) {
+        let mut server = match Server::spawn(service, setup) {
             Ok(server) => server,
             Err(error) => {
                 return Some(ServiceState::Failed(format!(
@@ -274,13 +263,13 @@ impl Services {
     pub(super) fn access(
         &self,
         service: &Service,
-        context: impl FnOnce() -> ServiceContext,
+        setup: &Setup,
         switch: &StopSwitch,
     ) -> Option<Result<ServiceAccess, ServiceError>> {
         let state = self.states.cell(service);
         let mut state = lock(&state);
         if state.is_none() {
-            *state = start(service, &context(), switch);
+            *state = start(service, setup, switch);
         }
         Some(match state.as_ref()? {
             ServiceState::Running(server) => Ok(server.access.clone()),

@@ -8,7 +8,6 @@ use std::cell::Cell;
 use std::ffi::OsString;
 use std::fmt::{self, Write};
 use std::path::Path;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
 use flotilla_messages::diagnosis::MAX_STACKS;
@@ -18,6 +17,8 @@ use flotilla_os::process::{
     Hang, HangInspector, HungProcess, Launch, Launcher, Limits, ProcessError, StopSwitch, Wiring,
     Worker,
 };
+
+use super::budget::Budget;
 
 /// The maximum number of a hung test's processes that a debugger attaches to.
 const MAX_ATTACHED: usize = 8;
@@ -52,24 +53,6 @@ const LLDB: &[&str] = &[
 /// The marker line that the debugger prints before each stack of a crash.
 const STACK_BEGINS: &str = "Flotilla:Stack";
 
-/// The remaining number of failures for which this machine collects stacks (`--stacks`).
-#[derive(Debug)]
-pub(super) struct StackBudget(AtomicU32);
-
-impl StackBudget {
-    pub(super) fn new(failures: u32) -> Self {
-        Self(failures.into())
-    }
-
-    /// Claims the budget for one failure. Returns false if none is left.
-    pub(super) fn claim(&self) -> bool {
-        let one_less = |left: u32| left.checked_sub(1);
-        self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
-            .is_ok()
-    }
-}
-
 /// Why there are no frames. Each message is a line of the report.
 #[derive(Debug, thiserror::Error)]
 enum DebuggerError {
@@ -93,7 +76,7 @@ type DebuggerCommand = (&'static [&'static str], Vec<OsString>);
 
 /// Collects the stacks of one attempt.
 pub(super) struct StackCollector<'a> {
-    pub(super) budget: &'a StackBudget,
+    pub(super) budget: &'a Budget,
     pub(super) launcher: &'a Launcher,
     /// How the test is started. The debugger uses the same environment and marker.
     pub(super) launch: Launch<'a>,

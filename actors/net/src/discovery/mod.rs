@@ -199,12 +199,11 @@ impl Discovery {
             notices,
         } = setup;
         let context = Context::new();
-        let received = context.address().recipient::<Received>();
+        let actor = context.address().recipient::<Received>();
         let own_key = key.verifying_key();
         let shared_port = network.port;
-        let deliver = move |datagram| received.try_send(datagram).is_ok();
         let heard = SharedCounters::default();
-        let udp_thread = UdpThread::start(network, own_key, announced.boot, heard.clone(), deliver)
+        let udp_thread = UdpThread::start(network, own_key, announced.boot, heard.clone(), actor)
             .map_err(DiscoveryError::Sockets)?;
         let settings = Settings {
             own: Fingerprint::from_key(&own_key),

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use actix::Recipient;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::datagram::MAX_DATAGRAM_BYTES;
 use flotilla_messages::{Datagram, DatagramError};
@@ -82,7 +83,7 @@ pub(super) struct ThreadEnded;
 
 impl UdpThread {
     /// Opens this peer's private sockets and spawns the thread, which opens the interfaces'
-    /// sockets. `deliver` must not block, and returns whether the datagram was accepted.
+    /// sockets. Valid datagrams go to `actor`, unless its mailbox is full.
     ///
     /// # Errors
     /// Fails if a socket, pipe or thread cannot be created.
@@ -91,7 +92,7 @@ impl UdpThread {
         own_key: VerifyingKey,
         own_boot: u64,
         counters: SharedCounters,
-        deliver: impl Fn(Received) -> bool + Send + 'static,
+        actor: Recipient<Received>,
     ) -> io::Result<Self> {
         let own = UnicastSockets::open()?;
         let unicast_port = own.port;
@@ -102,7 +103,7 @@ impl UdpThread {
             own_key,
             own_boot,
             counters,
-            deliver,
+            actor,
         };
         let mut thread = UdpLoop {
             own,
@@ -154,14 +155,14 @@ impl Drop for UdpThread {
 }
 
 /// The handling of received datagrams.
-struct Receiving<F> {
+struct Receiving {
     own_key: VerifyingKey,
     own_boot: u64,
     counters: SharedCounters,
-    deliver: F,
+    actor: Recipient<Received>,
 }
 
-impl<F: Fn(Received) -> bool> Receiving<F> {
+impl Receiving {
     /// Reads up to [`MAX_READS_PER_SOCKET`] datagrams. Calls `good` with the sender of each valid
     /// one.
     fn read(&self, socket: &UdpSocket, mode: DeliveryMode, mut good: impl FnMut(IpAddr)) {
@@ -182,11 +183,12 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
                 Ok(datagram) => {
                     self.counters.lock().good += 1;
                     good(from.ip());
-                    if !(self.deliver)(Received {
+                    let received = Received {
                         datagram,
                         from,
                         mode,
-                    }) {
+                    };
+                    if self.actor.try_send(received).is_err() {
                         self.counters.lock().dropped += 1;
                     }
                 }
@@ -199,7 +201,7 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
     }
 }
 
-struct UdpLoop<F> {
+struct UdpLoop {
     own: UnicastSockets,
     interfaces: Vec<InterfaceSockets>,
     /// All addresses of this machine that discovery uses. A datagram from one of them did not cross
@@ -216,10 +218,10 @@ struct UdpLoop<F> {
     network: Network,
     queue: Receiver<OutgoingDatagram>,
     waiting: PipeReader,
-    receiving: Receiving<F>,
+    receiving: Receiving,
 }
 
-impl<F: Fn(Received) -> bool> UdpLoop<F> {
+impl UdpLoop {
     fn run(&mut self) {
         self.refresh_interfaces();
         let mut next_refresh = Instant::now() + INTERFACE_REFRESH_INTERVAL;

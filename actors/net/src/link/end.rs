@@ -1,27 +1,19 @@
 //! The ways in which a link can end.
 
-use std::fmt;
 use std::time::Duration;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::{CloseReason, Versions};
 
 /// A stage of link setup that has a timeout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stage {
     /// The wait for the connection and the TLS handshake.
+    #[error("TLS handshake")]
     Handshake,
     /// The wait for the peer's Hello.
+    #[error("Hello")]
     Hello,
-}
-
-impl fmt::Display for Stage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Handshake => "TLS handshake",
-            Self::Hello => "Hello",
-        })
-    }
 }
 
 /// Why a TLS handshake failed.

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::rc::Rc;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
 use flotilla_runtime::rate_limit::LogRateLimit;
@@ -66,8 +66,8 @@ impl Default for Quotas {
 /// gracefully.
 #[derive(Clone, Debug)]
 pub struct RefusedConnection {
-    /// When the connection was rejected, by the system clock.
-    pub time: SystemTime,
+    /// When the connection was rejected, by the system clock, in seconds since 1970.
+    pub time: u64,
     /// The address that it came from.
     pub address: Endpoint,
     /// The peer's key, if the handshake proved it.
@@ -156,7 +156,7 @@ impl Gate {
             log::warn!("rejected a connection from {address}{key}: {end}{suppressed}");
         }
         inside.refusals.push_back(RefusedConnection {
-            time: SystemTime::now(),
+            time: flotilla_os::unix_seconds(),
             address,
             peer,
             end,

@@ -474,7 +474,7 @@ impl Handler<TrustInput> for TrustStore {
 }
 
 impl Handler<GetStatements> for TrustStore {
-    type Result = MessageResult<GetStatements>;
+    type Result = Vec<ByteBuf>;
 
     fn handle(
         &mut self,
@@ -485,10 +485,8 @@ impl Handler<GetStatements> for TrustStore {
             .iter()
             .take(MAX_ISSUERS)
             .filter_map(|issuer| self.trust.statement(issuer));
-        MessageResult(
-            held.map(|statement| ByteBuf::from(statement.bytes()))
-                .collect(),
-        )
+        held.map(|statement| ByteBuf::from(statement.bytes()))
+            .collect()
     }
 }
 

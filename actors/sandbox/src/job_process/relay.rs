@@ -9,9 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use flotilla_execution::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
-};
+use flotilla_execution::executor::{ExecutorEventKind, LeaseId, LeaseResult};
 use flotilla_execution::pool::{LeasedTest, PoolThreads, QueuedTest, Review, Setup};
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease};
 use flotilla_messages::wire::{Codec, EncodeError};
@@ -84,7 +82,6 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         actix_rt::spawn(Arc::clone(&outbox).flush_after_delay());
         let for_pool = Arc::clone(&outbox);
         let pool = PoolThreads::start(
-            ExecutorId(0),
             setup.jobs,
             pool_setup,
             Arc::new(move |event| for_pool.report(event)),
@@ -195,10 +192,10 @@ impl Outbox {
     }
 
     /// Adds an event of the pool to the batch.
-    fn report(&self, event: ExecutorEvent) {
+    fn report(&self, event: ExecutorEventKind) {
         let mut state = self.state();
         let is_first = state.frames.is_empty();
-        match event.kind {
+        match event {
             ExecutorEventKind::Started { lease, .. } => {
                 // Cannot fail: only a result can be too large for a frame.
                 let _ = state.push(&JobEvent::Started(lease.0));

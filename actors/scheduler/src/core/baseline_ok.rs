@@ -124,13 +124,14 @@ impl SchedulerCore {
                 }
             }
         }
-        self.give_verdict(
-            verdict.test,
-            verdict.attempt,
-            verdict.earlier,
-            verdict.refuted,
-            effects,
-        );
+        self.failures
+            .verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
+        effects.push(Effect::Tell(AggregatorMsg::Verdict {
+            test: verdict.test,
+            attempt: verdict.attempt,
+            earlier: verdict.earlier,
+            refuted: verdict.refuted,
+        }));
     }
 
     /// Concludes the baseline check if no more evidence is coming, and issues the verdicts that

@@ -247,7 +247,7 @@ impl Executor {
 
     /// Whether this is an executor of this peer.
     fn is_peer(&self, name: &str) -> bool {
-        matches!(&self.place, Place::Peer(peer) if peer == name)
+        self.place.peer() == Some(name)
     }
 
     /// Whether the run can use the executor at the moment: it has credit, and is neither suspected

@@ -121,18 +121,8 @@ impl SchedulerCore {
         );
         self.absences.begin(now);
         if let Some(death) = death {
-            let place = &gone.place;
             let running = running(&gone, &had);
-            self.strikes.add(
-                now,
-                Incident {
-                    death,
-                    place,
-                    reason,
-                    running,
-                    isolated: gone.isolated,
-                },
-            );
+            self.strikes.add(now, &gone, death, reason, running);
         }
         let mut moved = 0;
         // Iterate in reverse to preserve the order, since each test is put at the front of the
@@ -309,16 +299,6 @@ struct Break {
     counted: bool,
 }
 
-/// The death of an executor.
-struct Incident<'a> {
-    death: Death,
-    place: &'a Place,
-    reason: &'a str,
-    running: Vec<Index>,
-    /// Whether the executor ran a suspect, and nothing else.
-    isolated: bool,
-}
-
 impl Strikes {
     pub(super) fn new(retries: u32) -> Self {
         Self {
@@ -329,15 +309,17 @@ impl Strikes {
         }
     }
 
-    /// Records a death.
-    fn add(&mut self, now: Instant, incident: Incident<'_>) {
-        let Incident {
-            death,
-            place,
-            reason,
-            running,
-            isolated,
-        } = incident;
+    /// Records the death of an executor that was running these tests.
+    fn add(
+        &mut self,
+        now: Instant,
+        executor: &Executor,
+        death: Death,
+        reason: &str,
+        running: Vec<Index>,
+    ) {
+        let place = &executor.place;
+        let isolated = executor.isolated;
         if death == Death::Daemon && !isolated && self.broke_together(now, &running) {
             log::debug!("no test gets strikes: another connection broke at the same time");
             return;

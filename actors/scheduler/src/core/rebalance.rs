@@ -215,7 +215,7 @@ impl SchedulerCore {
     /// Reclaims a group's test from a peer where it is late, if this machine is idle. The test is
     /// then pinned to this machine, so that it is not moved again and again.
     fn move_to_local(&mut self, lease: LeaseId, idle: &[Idle]) {
-        let is_local = |id| self.executors.get(id).is_some_and(Executor::is_local);
+        let is_local = |id| self.executors.is_local(id);
         let may_move = self
             .leases
             .get(lease)
@@ -250,19 +250,14 @@ impl SchedulerCore {
         {
             return None;
         }
-        let has_it = |id| {
-            copies.iter().any(|&copy| {
-                self.leases
-                    .get(copy)
-                    .is_some_and(|leased| leased.executor == id)
-            })
-        };
+        let leases = copies.iter().filter_map(|&copy| self.leases.get(copy));
+        let holders: Vec<_> = leases.map(|leased| leased.executor).collect();
         let may = |&id: &ExecutorId| {
             let Some(executor) = self.executors.get(id) else {
                 return false;
             };
             let few = copies.len() < MAX_COPIES || executor.is_local();
-            few && !has_it(id) && executor.is_idle() && self.may_run(id, index)
+            few && !holders.contains(&id) && executor.is_idle() && self.may_run(id, index)
         };
         idle.iter().map(|&(_, id)| id).find(may)
     }

@@ -82,25 +82,28 @@ impl SchedulerCore {
     }
 
     /// Decides whether to rerun a test after an unexpected outcome. `own` is the test's own retry
-    /// count. Cancels all reruns if too many tests have failed.
+    /// count. Cancels all reruns if too many tests have failed. Call this exactly once per
+    /// unexpected attempt, since it counts them.
     fn decide_rerun(&mut self, index: Index, own: Option<u32>, effects: &mut Vec<Effect>) -> bool {
-        if self.ending.has_begun() || self.table.is_done(index) {
+        let count = self.reruns.policy.count.or(own).unwrap_or_default();
+        if count == 0 || self.ending.has_begun() || self.table.is_done(index) {
             return false;
         }
-        match self.reruns.admit(index, own) {
-            NextAttempt::Yes => true,
-            NextAttempt::No => false,
-            NextAttempt::TooMany(unexpected) => {
-                log::debug!("no test runs again: {unexpected} have failed");
-                if !self.reruns.is_empty() {
-                    let text =
-                        format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
-                    effects.push(Effect::notice(text));
-                }
-                self.end_reruns(effects);
-                false
-            }
+        if let Some(failing) = self.reruns.tests.get(&index) {
+            return failing.attempts.len() < count as usize;
         }
+        self.reruns.first_failures += 1;
+        let unexpected = self.reruns.first_failures;
+        if unexpected <= self.reruns.policy.max_tests {
+            return true;
+        }
+        log::debug!("no test runs again: {unexpected} have failed");
+        if !self.reruns.is_empty() {
+            let text = format!("no more reruns: {unexpected} tests failed (--rerun-failures-max)");
+            effects.push(Effect::notice(text));
+        }
+        self.end_reruns(effects);
+        false
     }
 
     /// Cancels a test's reruns, making its last attempt the verdict. Does nothing if the test is
@@ -258,16 +261,6 @@ struct Failing {
     lease: Option<LeaseId>,
 }
 
-/// Whether a test gets another attempt.
-#[derive(Debug, PartialEq, Eq)]
-enum NextAttempt {
-    Yes,
-    No,
-    /// No, and neither does any other test from now on, because this many tests had an unexpected
-    /// first attempt.
-    TooMany(u64),
-}
-
 impl RerunQueue {
     pub(super) fn new(policy: Reruns) -> Self {
         Self {
@@ -301,31 +294,6 @@ impl RerunQueue {
             return 0;
         }
         self.policy.count.or(attempt.retries()).unwrap_or_default()
-    }
-
-    /// Decides whether a test gets another attempt. `own` is the test's own retry count. Call this
-    /// exactly once per unexpected attempt, since it counts them.
-    fn admit(&mut self, index: Index, own: Option<u32>) -> NextAttempt {
-        let Reruns {
-            count, max_tests, ..
-        } = self.policy;
-        let count = count.or(own).unwrap_or_default();
-        if count == 0 {
-            return NextAttempt::No;
-        }
-        if let Some(failing) = self.tests.get(&index) {
-            return if failing.attempts.len() < count as usize {
-                NextAttempt::Yes
-            } else {
-                NextAttempt::No
-            };
-        }
-        self.first_failures += 1;
-        if self.first_failures > max_tests {
-            NextAttempt::TooMany(self.first_failures)
-        } else {
-            NextAttempt::Yes
-        }
     }
 
     /// Queues a test for another attempt after this unexpected one.

@@ -273,29 +273,27 @@ fn read_list(file: &mut File) -> io::Result<Option<BlobList>> {
 pub(super) fn read_body(file: &mut File, name: &Digest) -> io::Result<Option<Body>> {
     let mut bytes = Vec::new();
     file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)?;
-    let Some((list, data)) = entries(&bytes) else {
-        return Ok(None);
-    };
-    let Some((unpacked, _)) = front(&mut &bytes[..]) else {
-        return Ok(None);
-    };
+    Ok(parse_body(&bytes, name))
+}
+
+/// Parses and verifies the content of the pack file with this name.
+fn parse_body(bytes: &[u8], name: &Digest) -> Option<Body> {
+    let (list, data) = entries(bytes)?;
+    let (unpacked, _) = front(&mut &bytes[..])?;
     if Digest::from_content(data) != *name {
-        return Ok(None);
+        return None;
     }
     // The data was unpacked successfully before it was written, and the list was derived from it,
     // so any failure from here on means that the file is damaged.
-    let Ok(unpacked) = (Pack {
+    let pack = Pack {
         unpacked,
         data: data.to_vec(),
-    })
-    .unpack() else {
-        return Ok(None);
     };
-    let body = Body::new(unpacked);
+    let body = Body::new(pack.unpack().ok()?);
     let whole = list
         .iter()
         .all(|(digest, size)| body.get(digest).is_some_and(|b| b.len() as u64 == *size));
-    Ok(whole.then_some(body))
+    whole.then_some(body)
 }
 
 /// Reads the unpacked size and the number of entries that follow.

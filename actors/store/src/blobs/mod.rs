@@ -414,21 +414,16 @@ impl BlobStore {
             Some(Located::File { path, size }) => (path, size),
         };
         let mut bytes = Vec::new();
-        match File::open(&path)
-            .and_then(|file| file.take(size.saturating_add(1)).read_to_end(&mut bytes))
-        {
-            Ok(_) => {}
-            Err(error) if is_damage(&error) => {
+        let read = File::open(&path)
+            .and_then(|file| file.take(size.saturating_add(1)).read_to_end(&mut bytes));
+        match read {
+            Ok(_) if Digest::from_content(&bytes) == *digest => Ok(Some(bytes)),
+            Err(error) if !is_damage(&error) => Err(DiskError::at("read", &path)(error).into()),
+            _ => {
                 self.damaged(digest);
-                return Ok(None);
+                Ok(None)
             }
-            Err(error) => return Err(DiskError::at("read", &path)(error).into()),
         }
-        if Digest::from_content(&bytes) != *digest {
-            self.damaged(digest);
-            return Ok(None);
-        }
-        Ok(Some(bytes))
     }
 
     /// Returns the verified blobs of a pack. Returns `None` if the pack is missing or damaged, in

@@ -1,7 +1,7 @@
 //! The Merkle tree of a selection.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use flotilla_messages::TestCase;
@@ -10,8 +10,8 @@ use flotilla_messages::inputs::{Digest, Directory, DirectoryEntry, EntryKind, Na
 use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_os::{ReadRoot, os_string};
 
-use super::ScanError;
 use super::watched::ScannedFile;
+use super::{ScanError, confined};
 
 /// The files of a run as a Merkle tree.
 #[derive(Clone, Debug)]
@@ -188,19 +188,14 @@ impl Builder {
 
 /// Returns the names on the path from the root to a place.
 fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
-    let name = |component| match component {
-        Component::Normal(name) => {
-            Some(
-                Name::new(name.as_encoded_bytes()).map_err(|source| ScanError::Name {
-                    path: place.to_owned(),
-                    source,
-                }),
-            )
-        }
-        Component::CurDir => None,
-        _ => Some(Err(ScanError::Outside(place.to_owned()))),
+    let invalid = |source| ScanError::Name {
+        path: place.to_owned(),
+        source,
     };
-    place.components().filter_map(name).collect()
+    confined(place)?
+        .iter()
+        .map(|name| Name::new(name.as_encoded_bytes()).map_err(invalid))
+        .collect()
 }
 
 /// Inputs that were excluded from a tree. Tests that refer to them are not sent to peers.

@@ -16,7 +16,7 @@ use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{FailedTests, joined};
 use crate::results::failure::{seed_option, unexpected_subtests};
 use crate::results::summary::{SubtestCounts, summary_line};
-use crate::text::format::{bytes, clause, counted};
+use crate::text::format::{and_more, bytes, clause, counted};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
@@ -51,8 +51,8 @@ pub struct Footer {
     leaks: Vec<String>,
     /// One line per test whose files changed during the run, up to [`MAX_NAMED`].
     changed: Vec<String>,
-    /// The number of tests with changed files that did not fit in `changed`.
-    more_changed: u64,
+    /// The number of tests with changed files, including those that did not fit in `changed`.
+    changed_count: usize,
     /// The number of failures, by the result of comparing them with the baseline.
     baseline_counts: BTreeMap<Comparison, u64>,
     /// The argument that selected the tests, if it was matched as a substring of their names.
@@ -86,7 +86,7 @@ impl Footer {
             skips: Skips::default(),
             leaks: Vec::new(),
             changed: Vec::new(),
-            more_changed: 0,
+            changed_count: 0,
             baseline_counts: BTreeMap::new(),
             name_part: None,
             subtests: SubtestCounts::default(),
@@ -99,21 +99,19 @@ impl Footer {
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
         lines.extend(flaky.into_iter().take(MAX_NAMED).map(flaky_line));
-        if let more @ 1.. = end.flaky.len().saturating_sub(MAX_NAMED) {
-            lines.push(format!("  ... and {more} more flaky"));
-        }
+        lines.extend(and_more(end.flaky.len(), MAX_NAMED, " flaky"));
         let counts = &end.summary.counts;
         if !self.is_brief || counts.skipped == counts.finished() {
             lines.extend(self.skips.lines());
         }
         lines.append(&mut self.leaks);
-        if let more @ 1.. = counts.leaked.saturating_sub(MAX_NAMED as u64) {
-            lines.push(format!("  ... and {more} more leaked"));
-        }
+        lines.extend(and_more(counts.leaked as usize, MAX_NAMED, " leaked"));
         lines.append(&mut self.changed);
-        if let more @ 1.. = self.more_changed {
-            lines.push(format!("  ... and {more} more with changed files"));
-        }
+        lines.extend(and_more(
+            self.changed_count,
+            MAX_NAMED,
+            " with changed files",
+        ));
         if !self.baseline_counts.is_empty() {
             let counts = self
                 .baseline_counts
@@ -281,9 +279,7 @@ impl Footer {
             Some(error) => format!("  {}: {error}", self.cases.name(id)),
             None => format!("  {}", self.cases.name(id)),
         }));
-        if let more @ 1.. = end.not_run.len().saturating_sub(MAX_NAMED) {
-            lines.push(format!("  ... and {more} more"));
-        }
+        lines.extend(and_more(end.not_run.len(), MAX_NAMED, ""));
         lines
     }
 }
@@ -301,9 +297,8 @@ impl Reporter for Footer {
                 if self.changed.len() < MAX_NAMED {
                     self.changed
                         .push(format!("  {}: {}: {note}", report.name, report.verdict()));
-                } else {
-                    self.more_changed += 1;
                 }
+                self.changed_count += 1;
             }
             if self.leaks.len() < MAX_NAMED
                 && let Some(left) = report.leftovers()

@@ -18,7 +18,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{CaseId, Event, EventKind, Outcome, Reporter, TestName};
 use unicode_width::UnicodeWidthStr;
 
-use crate::text::format::counted;
+use crate::text::format::{and_more, counted};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
@@ -279,9 +279,7 @@ impl Group<'_> {
             }
             lines.push(format!("{line}  {}", on_one_line(&name.to_string())));
         }
-        if let more @ 1.. = self.rows.len() - shown.len() {
-            lines.push(format!("  ... and {more} more"));
-        }
+        lines.extend(and_more(self.rows.len(), MAX_ROWS, ""));
         lines
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
 use flotilla_suites::Repeats as Repeating;
 
-use crate::text::format::counted;
+use crate::text::format::{and_more, counted};
 use crate::text::stream::Console;
 
 /// The maximum number of tests listed.
@@ -117,9 +117,7 @@ impl Repeats {
             .take(MAX_TESTS)
             .map(|(failed, runs)| failed.line(*runs))
             .collect();
-        if let more @ 1.. = failed.len().saturating_sub(MAX_TESTS) {
-            lines.push(format!("  ... and {more} more; --html=FILE shows all"));
-        }
+        lines.extend(and_more(failed.len(), MAX_TESTS, "; --html=FILE shows all"));
         let clean = self.tests.len() - failed.len();
         if clean > 0 {
             lines.push(format!(

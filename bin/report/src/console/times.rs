@@ -1,7 +1,6 @@
 //! The slowest runs, for `--time`.
 
-use std::time::Duration;
-
+use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{Event, EventKind, Reporter, TestReport};
 
 use crate::results::context::Context;
@@ -13,48 +12,23 @@ use crate::text::stream::Console;
 pub struct Times {
     console: Console,
     context: Context,
-    slowest: Top<SlowRun>,
+    /// The text for each of the slowest runs.
+    slowest: Top<String>,
 }
 
-/// One of the slowest runs.
-struct SlowRun {
-    name: String,
-    duration: Duration,
-    /// Whether a status file marks the test SLOW.
-    marked_slow: bool,
-    /// The command, ready to paste into a shell, if the test has one.
-    command: Option<Vec<u8>>,
-}
-
-impl SlowRun {
-    fn new(report: &TestReport, context: &Context) -> Self {
-        let case = report.case.as_ref();
-        Self {
-            name: report.name.to_string(),
-            duration: report.duration(),
-            marked_slow: case.is_some_and(|case| case.slow),
-            command: case.map(|case| context.command(case)),
-        }
+/// Formats `   12.3 s  mjsunit/a (default)`, and the command below it.
+fn entry(report: &TestReport, context: &Context) -> String {
+    let marked = match &report.case {
+        Some(case) if case.slow => ", marked SLOW",
+        _ => "",
+    };
+    let time = format::seconds(report.duration());
+    let mut text = format!("{time:>9}  {}{marked}\n", report.name);
+    if let Some(case) = &report.case {
+        let command = context.command(case);
+        text += &format!("           {}\n", with_bytes_shown(&command));
     }
-
-    /// Formats `   12.3 s  mjsunit/a (default)`, and the command below it.
-    fn text(&self) -> Vec<u8> {
-        let marked = if self.marked_slow {
-            ", marked SLOW"
-        } else {
-            ""
-        };
-        let mut text = format!(
-            "{:>9}  {}{marked}\n",
-            format::seconds(self.duration),
-            self.name
-        )
-        .into_bytes();
-        if let Some(command) = &self.command {
-            text.extend([&b"           "[..], command, b"\n"].concat());
-        }
-        text
-    }
+    text
 }
 
 impl Times {
@@ -63,7 +37,7 @@ impl Times {
         Self {
             console,
             context,
-            slowest: Top::slowest(cutoff, SlowRun::new),
+            slowest: Top::slowest(cutoff, entry),
         }
     }
 }
@@ -76,12 +50,8 @@ impl Reporter for Times {
                 let slowest = self.slowest.records();
                 if !slowest.is_empty() {
                     self.console.line("Slowest tests:");
-                    self.console.write(
-                        &slowest
-                            .iter()
-                            .flat_map(|run| run.text())
-                            .collect::<Vec<u8>>(),
-                    );
+                    let text: String = slowest.into_iter().cloned().collect();
+                    self.console.write(text.as_bytes());
                 }
             }
             _ => {}

@@ -9,10 +9,10 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Outcome, Verdict};
 use serde::Serialize;
 
-use crate::text::format::sentence;
+use crate::text::format::{and_more, sentence};
 use crate::text::printable::on_one_line;
 
-pub use results::{DetailLevel, NamedTest, RecordedResult, Results, ResultsError};
+pub use results::{NamedTest, RecordedResult, Results, ResultsError};
 
 /// A test whose result differs between the two runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -181,7 +181,7 @@ fn describe(seen: &RecordedResult) -> String {
 fn notes(old: &Results, new: &Results) -> Vec<String> {
     let mut notes = Vec::new();
     for (which, results) in [("older", old), ("newer", new)] {
-        if results.detail_level == DetailLevel::Nothing {
+        if results.omits_expected {
             notes.push(format!("the {which} file does not distinguish tests that ran as expected from tests that did not run"));
         }
         if let Some(gaps) = &results.gaps {
@@ -197,71 +197,66 @@ const MAX_NAMED: usize = 20;
 impl Difference {
     /// Formats the difference as text.
     pub fn text(&self) -> String {
-        let mut text = String::new();
-        let changed =
-            |entry: &ChangedTest| format!("{}: {} (was {})", entry.test, entry.now, entry.before);
+        let mut lines = Vec::new();
         let now = |entry: &ChangedTest| format!("{}: {}", entry.test, entry.now);
         let before = |entry: &ChangedTest| format!("{}: was {}", entry.test, entry.before);
         section(
-            &mut text,
+            &mut lines,
             "newly failing",
             self.newly_failing.iter().map(changed),
             usize::MAX,
         );
         section(
-            &mut text,
+            &mut lines,
             "newly passing",
             self.newly_passing.iter().map(before),
             usize::MAX,
         );
         section(
-            &mut text,
+            &mut lines,
             "no longer expected",
             self.not_expected_any_more.iter().map(changed),
             usize::MAX,
         );
         section(
-            &mut text,
+            &mut lines,
             "now expected",
             self.expected_now.iter().map(changed),
             MAX_NAMED,
         );
         let either = self.not_unexpected_any_more.iter().map(changed);
-        section(&mut text, "no longer unexpected", either, MAX_NAMED);
-        section(&mut text, "flaky", self.flaky.iter(), usize::MAX);
-        self.add_still_failing(&mut text);
+        section(&mut lines, "no longer unexpected", either, MAX_NAMED);
+        section(&mut lines, "flaky", self.flaky.iter(), usize::MAX);
+        self.add_still_failing(&mut lines);
         section(
-            &mut text,
+            &mut lines,
             "now skipped",
             self.skipped_now.iter().map(now),
             MAX_NAMED,
         );
         section(
-            &mut text,
+            &mut lines,
             "no longer run",
             self.not_run_any_more.iter(),
             MAX_NAMED,
         );
-        section(&mut text, "new", self.new_tests.iter(), MAX_NAMED);
-        if text.is_empty() {
+        section(&mut lines, "new", self.new_tests.iter(), MAX_NAMED);
+        if lines.is_empty() {
             let among = if self.is_partial {
                 " among the tests that ran in both"
             } else {
                 ""
             };
-            line(&mut text, &format!("No differences{among}."));
+            lines.push(format!("No differences{among}."));
         }
         for note in &self.notes {
-            line(
-                &mut text,
-                &sentence(&format!("Note: {}", on_one_line(note))),
-            );
+            lines.push(sentence(&format!("Note: {}", on_one_line(note))));
         }
-        text
+        lines.join("\n") + "\n"
     }
 
     /// Adds the number of tests that still fail, and lists those that now fail differently.
-    fn add_still_failing(&self, text: &mut String) {
+    fn add_still_failing(&self, lines: &mut Vec<String>) {
         if self.still_failing.is_empty() {
             return;
         }
@@ -280,15 +275,10 @@ impl Difference {
             "; these fail differently:"
         };
 
-        line(
-            text,
-            &format!("{} still failing{expected}{tail}", self.still_failing.len()),
-        );
+        let count = self.still_failing.len();
+        lines.push(format!("{count} still failing{expected}{tail}"));
         for one in otherwise {
-            line(
-                text,
-                &format!("  {}: {} (was {})", one.test, one.now, one.before),
-            );
+            lines.push(format!("  {}", changed(one)));
         }
     }
 
@@ -301,7 +291,7 @@ impl Difference {
 
 /// Adds `3 WHAT:` and one line for each test, at most `limit` of them; nothing if there are none.
 fn section<T: Display>(
-    text: &mut String,
+    lines: &mut Vec<String>,
     what: &str,
     tests: impl ExactSizeIterator<Item = T>,
     limit: usize,
@@ -310,21 +300,16 @@ fn section<T: Display>(
     if count == 0 {
         return;
     }
-    line(text, &format!("{count} {what}:"));
+    lines.push(format!("{count} {what}:"));
     for test in tests.take(limit) {
-        line(text, &format!("  {test}"));
+        lines.push(format!("  {test}"));
     }
-    if count > limit {
-        line(
-            text,
-            &format!("  ... and {} more (--json shows all)", count - limit),
-        );
-    }
+    lines.extend(and_more(count, limit, " (--json shows all)"));
 }
 
-fn line(text: &mut String, line: &str) {
-    text.push_str(line);
-    text.push('\n');
+/// Formats a test with both of its results: `a/b (default): FAIL (was PASS)`.
+fn changed(entry: &ChangedTest) -> String {
+    format!("{}: {} (was {})", entry.test, entry.now, entry.before)
 }
 
 #[cfg(test)]
@@ -334,7 +319,20 @@ mod tests {
     use super::*;
 
     /// Returns results in which each of these tests has a verdict: `a PASS`, `b XFAIL`.
-    fn results(detail_level: DetailLevel, tests: &[&str]) -> Results {
+    fn results(tests: &[&str]) -> Results {
+        parsed(&our_file(tests))
+    }
+
+    /// Like [`results`], but from a file of V8's runner, which lists only unexpected results.
+    fn results_of_v8(tests: &[&str]) -> Results {
+        parsed(&serde_json::json!({"results": our_file(tests)["results"]}))
+    }
+
+    fn parsed(file: &serde_json::Value) -> Results {
+        Results::parse(file.to_string().as_bytes()).unwrap()
+    }
+
+    fn our_file(tests: &[&str]) -> serde_json::Value {
         let mut lists = std::collections::BTreeMap::<&str, Vec<&str>>::new();
         let mut unexpected = Vec::new();
         for test in tests {
@@ -350,19 +348,13 @@ mod tests {
             }
         }
         let mut file = serde_json::json!({"results": unexpected});
-        match detail_level {
-            DetailLevel::Nothing => {}
-
-            DetailLevel::Outcomes => {
-                let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
-                file["verdicts"] = lists
-                    .into_iter()
-                    .map(names)
-                    .map(|(word, names)| (word.to_owned(), names))
-                    .collect();
-            }
-        }
-        Results::parse(file.to_string().as_bytes()).unwrap()
+        let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
+        file["verdicts"] = lists
+            .into_iter()
+            .map(names)
+            .map(|(word, names)| (word.to_owned(), names))
+            .collect();
+        file
     }
 
     /// Returns a list as `name: before, now`.
@@ -379,18 +371,12 @@ mod tests {
     /// Regression: a known failure was treated as a pass.
     #[test]
     fn tests_are_compared_by_what_they_did_and_not_by_what_was_expected() {
-        let old = results(
-            DetailLevel::Outcomes,
-            &[
-                "a FAIL", "b XFAIL", "c PASS", "d XFAIL", "e XPASS", "f PASS",
-            ],
-        );
-        let new = results(
-            DetailLevel::Outcomes,
-            &[
-                "a XFAIL", "b FAIL", "c XFAIL", "d PASS", "e PASS", "f XPASS",
-            ],
-        );
+        let old = results(&[
+            "a FAIL", "b XFAIL", "c PASS", "d XFAIL", "e XPASS", "f PASS",
+        ]);
+        let new = results(&[
+            "a XFAIL", "b FAIL", "c XFAIL", "d PASS", "e PASS", "f XPASS",
+        ]);
         let difference = Difference::between(&old, &new);
         assert_eq!(shown(&difference.newly_failing), ["s/c: PASS, XFAIL"]);
         assert_eq!(shown(&difference.newly_passing), ["s/d: XFAIL, PASS"]);
@@ -407,11 +393,8 @@ mod tests {
 
     #[test]
     fn new_tests_count_as_failing_only_if_that_is_unexpected() {
-        let old = results(DetailLevel::Outcomes, &["a PASS", "b FAIL", "c XFAIL"]);
-        let new = results(
-            DetailLevel::Outcomes,
-            &["b CRASH", "c XFAIL", "m FAIL", "n XFAIL", "o PASS"],
-        );
+        let old = results(&["a PASS", "b FAIL", "c XFAIL"]);
+        let new = results(&["b CRASH", "c XFAIL", "m FAIL", "n XFAIL", "o PASS"]);
         let difference = Difference::between(&old, &new);
         assert_eq!(shown(&difference.newly_failing), ["s/m: not run, FAIL"]);
         assert_eq!(
@@ -431,11 +414,7 @@ mod tests {
     fn gaps_in_the_files_of_v8_are_not_guessed() {
         let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
         let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
-        let detail_level = DetailLevel::Nothing;
-        let difference = Difference::between(
-            &results(detail_level, &old),
-            &results(DetailLevel::Outcomes, &new),
-        );
+        let difference = Difference::between(&results_of_v8(&old), &results(&new));
         let before = "as expected or not run";
         assert_eq!(
             shown(&difference.newly_failing),
@@ -446,10 +425,7 @@ mod tests {
             (difference.still_failing.len(), difference.notes.len()),
             (1, 1)
         );
-        let difference = Difference::between(
-            &results(DetailLevel::Outcomes, &old),
-            &results(detail_level, &new),
-        );
+        let difference = Difference::between(&results(&old), &results_of_v8(&new));
         assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
         assert_eq!(
             shown(&difference.not_unexpected_any_more),
@@ -468,7 +444,7 @@ mod tests {
                 ["PASS", "FAIL", "CRASH", "TIMEOUT", "XPASS", "XFAIL", "XFAIL (CRASH)", "XFAIL (TIMEOUT)"];
             let made = |tests: &std::collections::BTreeMap<String, usize>| {
                 let tests: Vec<String> = tests.iter().map(|(name, word)| format!("{name} {}", WORDS[*word])).collect();
-                results(DetailLevel::Outcomes, &tests.iter().map(String::as_str).collect::<Vec<_>>())
+                results(&tests.iter().map(String::as_str).collect::<Vec<_>>())
             };
             let old = made(&old);
             let new = made(&new);

@@ -62,17 +62,6 @@ impl fmt::Display for NamedTest {
     }
 }
 
-/// How much a file records about tests that had their expected result.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum DetailLevel {
-    /// Nothing, as in the files written by V8's upstream runners.
-    Nothing,
-
-    /// The outcomes.
-    #[default]
-    Outcomes,
-}
-
 /// What a file records about a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordedResult {
@@ -90,8 +79,9 @@ pub enum RecordedResult {
 /// The contents of a results file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Results {
-    /// How much the file records about expected results.
-    pub detail_level: DetailLevel,
+    /// Whether the file omits the tests that had their expected result, as the files written by
+    /// V8's upstream runners do.
+    pub omits_expected: bool,
     /// The tests listed in the file, excluding skipped ones.
     tests: BTreeMap<NamedTest, Verdict>,
     /// Tests that failed and then passed.
@@ -278,13 +268,13 @@ impl Results {
         } else {
             vec![serde_json::from_slice(bytes)?]
         };
-        let Some(detail_level) = documents.iter().map(ResultsFile::detail_level).min() else {
+        if documents.is_empty() {
             return Err(serde_json::Error::custom("the list of runs is empty"));
-        };
+        }
 
         let several = documents.len() > 1;
         let mut results = Self {
-            detail_level,
+            omits_expected: documents.iter().any(|file| file.verdicts.is_none()),
             ..Self::default()
         };
         for document in documents {
@@ -300,7 +290,7 @@ impl Results {
     }
 
     fn add(&mut self, document: ResultsFile, build: &str) {
-        let is_ours = document.detail_level() != DetailLevel::Nothing;
+        let is_ours = document.verdicts.is_some();
         let test = |variant: &str, name: String| NamedTest {
             name,
             variant: variant.into(),
@@ -339,28 +329,22 @@ impl Results {
             );
         }
         for (VerdictWord(verdict), names) in document.verdicts.into_iter().flatten() {
-            self.tests.extend(
-                names
-                    .tests()
-                    .map(|(variant, name)| (test(variant, name), verdict)),
-            );
+            for (variant, name) in names.tests() {
+                self.tests.insert(test(variant, name), verdict);
+            }
         }
         for record in document.subtests {
             let file = test(&record.variant, record.name);
             for (VerdictWord(verdict), labels) in record.verdicts {
-                self.tests.extend(
-                    labels
-                        .into_iter()
-                        .map(|label| (file.subtest(label), verdict)),
-                );
+                for label in labels {
+                    self.tests.insert(file.subtest(label), verdict);
+                }
             }
         }
         for SkippedRecord { rule, tests } in document.skipped {
-            self.skipped.extend(
-                tests
-                    .tests()
-                    .map(|(variant, name)| (test(variant, name), rule.clone())),
-            );
+            for (variant, name) in tests.tests() {
+                self.skipped.insert(test(variant, name), rule.clone());
+            }
         }
         self.gaps = document
             .conclusion
@@ -396,20 +380,10 @@ impl Results {
             .skipped
             .get(test)
             .or_else(|| self.skipped.get(&in_all_variants()));
-        match (rule, self.detail_level) {
-            (Some(rule), _) => RecordedResult::Skipped(rule.clone()),
-            (None, DetailLevel::Nothing) => RecordedResult::Unlisted,
-            (None, _) => RecordedResult::NotRun,
-        }
-    }
-}
-
-impl ResultsFile {
-    fn detail_level(&self) -> DetailLevel {
-        if self.verdicts.is_some() {
-            DetailLevel::Outcomes
-        } else {
-            DetailLevel::Nothing
+        match rule {
+            Some(rule) => RecordedResult::Skipped(rule.clone()),
+            None if self.omits_expected => RecordedResult::Unlisted,
+            None => RecordedResult::NotRun,
         }
     }
 }
@@ -458,8 +432,8 @@ mod tests {
             ["s/f (default)"]
         );
         assert_eq!(
-            (results.detail_level, results.gaps.as_deref()),
-            (DetailLevel::Outcomes, Some("7 not run"))
+            (results.omits_expected, results.gaps.as_deref()),
+            (false, Some("7 not run"))
         );
         let named = |name: &str| NamedTest {
             name: name.into(),
@@ -494,10 +468,7 @@ mod tests {
             told(&results),
             ["s/a (stress): PASS", "s/b (stress): TIMEOUT"]
         );
-        assert_eq!(
-            (results.flaky.len(), results.detail_level),
-            (1, DetailLevel::Nothing)
-        );
+        assert_eq!((results.flaky.len(), results.omits_expected), (1, true));
         let part = |arch: &str| {
             format!(
                 r#"{{"arch": "{arch}", "mode": "release", "results": [{}], "duration_mean": null}}"#,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use flotilla_messages::{
     Captured, Cases, Conclusion, Event, EventKind, Output, Reporter, RunEnd, Skip, SkippedTest,
-    Summary, TestCase, TestName, TestReport, Verdict, shell_words,
+    Summary, TestCase, TestName, TestReport, shell_words,
 };
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +33,7 @@ pub struct Json {
     largest_rss: Top<Record>,
     largest_vms: Top<Record>,
     slowest: Top<Record>,
-    verdicts: BTreeMap<Verdict, TestNames>,
+    verdicts: BTreeMap<&'static str, TestNames>,
     /// The tests that skipped themselves, by reason.
     skips: BTreeMap<Skip, TestNames>,
     leaks: Vec<Leak>,
@@ -87,7 +87,7 @@ struct Document<'a> {
     /// Why the run ended early; `None` if it did not.
     stopped: Option<String>,
     /// The tests by verdict.
-    verdicts: BTreeMap<&'static str, &'a TestNames>,
+    verdicts: &'a BTreeMap<&'static str, TestNames>,
     /// The tests that were skipped, or skipped themselves.
     skipped: Vec<SkippedBy>,
     /// Attempts that failed or were skipped on a peer, but not locally.
@@ -270,11 +270,7 @@ impl Json {
             stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
             conclusion: end.conclusion(),
             selection: self.context.selection_with_shard(),
-            verdicts: self
-                .verdicts
-                .iter()
-                .map(|(verdict, names)| (verdict.as_str(), names))
-                .collect(),
+            verdicts: &self.verdicts,
             skipped: skipped(&*self.cases, self.skips.clone()),
             refuted: &self.refuted,
             subtests: &self.subtests,
@@ -302,7 +298,7 @@ impl Reporter for Json {
                     }
                     None => self
                         .verdicts
-                        .entry(report.verdict())
+                        .entry(report.verdict().as_str())
                         .or_default()
                         .add(&report.name),
                 }

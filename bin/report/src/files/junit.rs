@@ -131,11 +131,7 @@ impl Junit {
     /// reproduces it.
     fn described(&self, report: &TestReport, text: &str) -> Option<String> {
         let command = self.context.command(report.case.as_ref()?);
-        let difference = report
-            .difference
-            .as_deref()
-            .map(|text| format!("\n{}", text.trim_end()));
-        let difference = difference.unwrap_or_default();
+        let difference = clause("\n", report.difference.as_deref().map(str::trim_end), "");
         let subtests = failure::remaining_subtests(report);
         Some(format!(
             "{text}{difference}{}{}\nCommand: {}",

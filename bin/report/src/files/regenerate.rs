@@ -270,7 +270,7 @@ impl Reporter for Regenerate {
 fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: &Path) -> Update {
     let stream = match &case.judge {
         Judge::Template { .. }
-        | Judge::Lines { .. }
+        | Judge::Lines(_)
         | Judge::Node(NodeJudge {
             template: Some(_), ..
         }) => &output.stdout,
@@ -307,8 +307,8 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
             }
             None => return Update::Skipped("its output is longer than --max-output".into()),
         },
-        Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
-        Judge::Lines { .. } => lines(output).into_bytes(),
+        Judge::Lines(rules) if rules.comments => (head(old) + &lines(output)).into_bytes(),
+        Judge::Lines(_) => lines(output).into_bytes(),
         // The user's own files are compared as bytes.
         Judge::Checks(checks) => match replace(&checks.replacements, &stream.bytes) {
             Ok(replaced) => replaced.into_owned(),
@@ -482,8 +482,8 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use flotilla_messages::{
-        Captured, Checks, Compare, CrashRule, Exit, ExitRule, Patterns, SkipRule, TemplateRules,
-        TestName,
+        Captured, Checks, Compare, CrashRule, Exit, ExitRule, LineRules, Patterns, SkipRule,
+        TemplateRules, TestName,
     };
     use proptest::prelude::*;
 
@@ -519,7 +519,7 @@ mod tests {
     }
 
     fn inspector() -> TestCase {
-        case(Judge::Lines {
+        case(Judge::Lines(LineRules {
             comments: false,
             exit_code_counts: true,
             skip_linker_warnings: true,
@@ -527,7 +527,7 @@ mod tests {
             skip_unknown_flags: false,
             every_block: false,
             blank_passes: false,
-        })
+        }))
     }
 
     fn printed(text: &str, code: i32) -> Output {

@@ -25,7 +25,7 @@ use sha2::{Digest, Sha256};
 
 use crate::console::matrix::{Cell, Matrix};
 use crate::diff::ChangedTest;
-use crate::files::conformance::{Score, Scorer, Scores, directories, editions, features};
+use crate::files::conformance::{Score, Scorer, Scores, directories, features};
 use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::record::RunState;
 use crate::results::context::Context;
@@ -358,7 +358,7 @@ fn conformance(scores: &Scores) -> Option<Value> {
         "rule": scores.rule(),
         "total": row(("all".into(), total)),
         "areas": rows(directories(scores, 2)),
-        "editions": rows(editions(scores)),
+        "editions": rows(scores.editions()),
         "scopes": rows(scores.other_scopes()),
         "features": rows(features(scores)),
     }))

@@ -2,21 +2,10 @@
 
 use std::num::NonZeroU64;
 
-/// How to rerun only the failed tests.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rerun {
-    /// The command, for pasting into a shell.
-    pub command: String,
-    /// Whether it selects the same tests as the run did. If not, it also runs tests that failed in
-    /// earlier runs.
-    pub is_exact: bool,
-    /// The number of failures after which the command stops, if any.
-    pub limit: Option<NonZeroU64>,
-    /// The command without this limit.
-    pub unlimited: String,
-    /// The command that opens the run's HTML report, if the run is recorded.
-    pub page: Option<String>,
-}
+use super::RerunForm;
+
+/// How to rerun only the failed tests. A record stores it as it is.
+pub type Rerun = RerunForm;
 
 impl Rerun {
     /// Returns the command that reruns `failed` tests. Drops the failure limit if it would stop the

@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
+use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{Captured, Exit, Outcome, Reason, TestReport, is_vague, shell_words};
 
 use crate::results::context::{Context, Extent};
@@ -15,13 +16,9 @@ use crate::text::stream::{Console, Style};
 
 /// Renders a finished test: a failure in full, or the output of any other test if requested.
 /// Otherwise returns nothing.
-pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+pub fn block(report: &TestReport, context: &Context, console: &Console) -> String {
     if report.as_expected {
-        return [
-            refuted(report, context, console),
-            output_of_passed(report, context, console),
-        ]
-        .concat();
+        return refuted(report, context, console) + &output_of_passed(report, context, console);
     }
     headed(
         &format!("=== {} ===", report.name),
@@ -32,44 +29,36 @@ pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u
 }
 
 /// Returns the report of an unexpected attempt whose test will run again.
-pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> String {
     let mut block = block(report, context, console);
     if !block.is_empty() {
-        block.extend(b"Rerunning it.\n");
+        block.push_str("Rerunning it.\n");
     }
     block
 }
 
 /// Renders all attempts of a test in order. V8 shows only the first one.
-pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> String {
     let flaky = if report.flaky() { " (flaky)" } else { "" };
     let head = format!("=== {}{flaky} ===", report.name);
-    let shown = report.attempts().flat_map(|attempt| {
+    let mut text = refuted(report, context, console);
+    for attempt in report.attempts() {
         if attempt.as_expected {
-            output_of_passed(attempt, context, console)
+            text += &output_of_passed(attempt, context, console);
         } else {
-            headed(&head, attempt, context, console)
+            text += &headed(&head, attempt, context, console);
         }
-    });
-    refuted(report, context, console)
-        .into_iter()
-        .chain(shown)
-        .collect()
+    }
+    text
 }
 
 /// Renders a failure that only occurred on a peer. Failures caused by the peer's sandbox are
 /// reported in a notice instead.
-fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
-    let Some(attempt) = report
-        .refuted
-        .as_deref()
-        .filter(|attempt| !attempt.as_expected)
-    else {
-        return Vec::new();
+fn refuted(report: &TestReport, context: &Context, console: &Console) -> String {
+    let attempt = match report.refuted.as_deref() {
+        Some(attempt) if !attempt.as_expected && denial_note(attempt).is_none() => attempt,
+        _ => return String::new(),
     };
-    if attempt.output.as_ref().and_then(denial).is_some() {
-        return Vec::new();
-    }
     let peer = report.differs_on().unwrap_or_default();
     headed(
         &format!("=== {} (only on {peer}) ===", report.name),
@@ -80,20 +69,20 @@ fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8>
 }
 
 /// Renders the output of a test with an expected result, if there is any and it was requested.
-fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> String {
     if !context.shows.passed {
-        return Vec::new();
+        return String::new();
     }
 
     let streams = streams(report, console);
     if streams.is_empty() {
-        return Vec::new();
+        return String::new();
     }
     let head = console.styled(
         Style::Strong,
         &format!("=== {}: {} ===", report.name, report.verdict()),
     );
-    format!("{head}\n{streams}").into_bytes()
+    format!("{head}\n{streams}")
 }
 
 /// Returns both streams, each below its name; empty if the test printed nothing.
@@ -116,56 +105,50 @@ pub fn streams(report: &TestReport, console: &Console) -> String {
     out
 }
 
-fn headed(head: &str, report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+fn headed(head: &str, report: &TestReport, context: &Context, console: &Console) -> String {
     match context.reported.add(report) {
         Extent::Full => {}
-        Extent::FirstOmitted => return format!("{OMITTED_NOTE}\n").into_bytes(),
-        Extent::Nothing => return Vec::new(),
+        Extent::FirstOmitted => return format!("{OMITTED_NOTE}\n"),
+        Extent::Nothing => return String::new(),
     }
-    let mut out = format!(
-        "{}\n{}\n",
-        console.styled(Style::Strong, head),
-        expectation(report)
-    )
-    .into_bytes();
+    let head = console.styled(Style::Strong, head);
+    let mut top = format!("{head}\n{}\n", expectation(report));
     if context.shows.failed {
-        out.extend(streams(report, console).bytes());
+        top += &streams(report, console);
     }
+    let mut lines = Vec::new();
     if let Some(stacks) = stacks(report, context) {
-        out.extend(format!("--- stacks ---\n{stacks}\n").into_bytes());
+        lines.push(format!("--- stacks ---\n{stacks}"));
     }
-    let mut line = |bytes: &[u8]| {
-        out.extend_from_slice(bytes);
-        out.push(b'\n');
-    };
     if report.outcome == Outcome::Fail
         && let Some(difference) = &report.difference
     {
-        for text in difference_lines(difference, console) {
-            line(text.as_bytes());
-        }
+        lines.extend(difference_lines(difference, console));
     }
     if let Some(case) = &report.case {
-        line(&[b"Command: ", &*context.failed_command(case)].concat());
+        let command = context.failed_command(case);
+        lines.push(format!("Command: {}", with_bytes_shown(&command)));
     }
     if let Some(peer) = report.place.peer() {
-        line(format!("Ran on {peer}. {}", times(report)).as_bytes());
-        if let Some(error) = report.output.as_ref().and_then(denial) {
-            line(
-                format!(
-                    "Failed with {error}: {PEERS_CONFINE}. Use --no-network to run it locally."
-                )
-                .as_bytes(),
-            );
-        }
+        lines.push(format!("Ran on {peer}. {}", times(report)));
+        lines.extend(denial_note(report));
     }
     if let Some(reason) = report.reason().filter(|reason| reason.place.is_some()) {
         // Repeat the reason on its own line, since editors only recognise a location at the start
         // of a line.
-        line(reason.to_string().as_bytes());
+        lines.push(reason.to_string());
     }
-    line(console.styled(Style::Message, &closing(report)).as_bytes());
-    out
+    lines.push(console.styled(Style::Message, &closing(report)));
+    format!("{top}{}\n", lines.join("\n"))
+}
+
+/// Returns an explanation if the output of an attempt on a peer suggests that the peer's sandbox
+/// made it fail.
+pub fn denial_note(attempt: &TestReport) -> Option<String> {
+    let error = denial(attempt.output.as_ref()?)?;
+    Some(format!(
+        "Failed with {error}: {PEERS_CONFINE}. Use --no-network to run it locally."
+    ))
 }
 
 /// Returns the stacks of a crash or a hang. If there are no frames, appends the command that starts
@@ -212,11 +195,7 @@ fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     // The first line is a title.
     let all: Vec<&str> = difference.lines().skip(1).collect();
     let (names, body) = all.split_at(all.len().min(2));
-    let colored = |line: &&str| match line.chars().next() {
-        Some('-') => console.styled(Style::Bad, line),
-        Some('+') => console.styled(Style::Good, line),
-        _ => (*line).to_owned(),
-    };
+    let colored = |line: &&str| console.styled(style_in_diff(line), line);
     let mut lines = vec!["--- difference ---".to_owned()];
     lines.extend(names.iter().map(|line| (*line).to_owned()));
     lines.extend(body.iter().take(MAX_DIFFERENCE_LINES).map(colored));
@@ -226,6 +205,15 @@ fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
         ));
     }
     lines
+}
+
+/// Returns the style of a line of a diff, by its sign.
+pub fn style_in_diff(line: &str) -> Style {
+    match line.get(..1) {
+        Some("-") => Style::Bad,
+        Some("+") => Style::Good,
+        _ => Style::Plain,
+    }
 }
 
 /// Formats `expected PASS, got FAIL: line 3 of the output is ...`.

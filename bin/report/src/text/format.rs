@@ -99,6 +99,12 @@ pub fn counted(count: impl Display, noun: &str) -> String {
     format!("{count} {noun}{plural}")
 }
 
+/// Returns the last line of a list that shows only `limit` of its `count` items:
+/// `  ... and 3 more`, followed by `suffix`. Returns `None` if all items are shown.
+pub(crate) fn and_more(count: usize, limit: usize, suffix: &str) -> Option<String> {
+    (count > limit).then(|| format!("  ... and {} more{suffix}", count - limit))
+}
+
 /// Formats an optional part of a sentence: the value between `before` and `after`, or nothing.
 pub fn clause(before: &str, value: Option<impl Display>, after: &str) -> String {
     value.map_or_else(String::new, |value| format!("{before}{value}{after}"))

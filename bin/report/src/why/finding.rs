@@ -433,12 +433,9 @@ impl Finding {
     pub fn write(&self, sheet: &mut Sheet) {
         sheet.rows(
             "reason",
-            self.reason
-                .iter()
-                .filter_map(|why| why.lines().next())
-                .map(String::from),
+            self.reason.iter().filter_map(|why| why.lines().next()),
         );
-        sheet.rows("subtests", self.subtests.clone());
+        sheet.rows("subtests", &self.subtests);
         let reason = Reason::parse(self.reason.as_deref().unwrap_or_default());
         let message = without_uncaught(&reason.message);
         let mut output = self.output.clone();
@@ -459,7 +456,7 @@ impl Finding {
             Shortcut::Cached => "cached: the result and its timings are from an earlier run",
             Shortcut::Warm => "warm: it shared a process with other tests",
         };
-        sheet.rows("result", self.shortcut.map(shortcut).map(String::from));
+        sheet.rows("result", self.shortcut.map(shortcut));
         sheet.rows(
             "attempts",
             (self.attempts.len() > 1).then(|| self.attempts.join(", ")),
@@ -467,12 +464,12 @@ impl Finding {
         if self.run_result.verdict != NO_RESULT {
             sheet.rows("changed", self.past.changes());
         }
-        sheet.rows("changed", self.changed_inputs.clone());
+        sheet.rows("changed", &self.changed_inputs);
         // The headline already shows where a finished test ran.
         if self.run_result.verdict == NO_RESULT
             || !self.placements.iter().all(|step| step.is_obvious)
         {
-            sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
+            sheet.rows("where", &self.placements);
         }
         sheet.rows(
             "differs",
@@ -480,8 +477,8 @@ impl Finding {
                 .iter()
                 .map(|peer| format!("as expected here, but not on {peer}")),
         );
-        sheet.rows("time", self.time.map(|time| time.to_string()));
-        sheet.rows("slow", self.past.slow.clone());
+        sheet.rows("time", self.time);
+        sheet.rows("slow", &self.past.slow);
         sheet.rows("earlier", self.past.overview());
     }
 }

@@ -10,6 +10,7 @@ pub mod finding;
 pub mod trail;
 
 use std::collections::HashMap;
+use std::fmt::Display;
 use std::time::Duration;
 
 use finding::Finding;
@@ -155,7 +156,7 @@ impl TestAnswer {
         run.write(sheet);
         if self.results.is_empty() {
             sheet.line(&format!("{}: no result in this run", self.asked));
-            sheet.rows("reason", self.absent.clone());
+            sheet.rows("reason", &self.absent);
             sheet.row("command", &run.command);
         }
         let named = &self.results[..self.results.len().min(MAX_NAMED)];
@@ -176,7 +177,7 @@ impl TestAnswer {
                 "{all} results, {unexpected} unexpected; for details, ask for 'TEST (VARIANT)' or use --json"
             ));
         }
-        sheet.rows("changed", self.history.clone());
+        sheet.rows("changed", &self.history);
         if self.results.iter().any(|one| one.unexpected) {
             sheet.row(
                 "see",
@@ -200,8 +201,8 @@ const MAX_COMMENT_LENGTH: usize = 80;
 /// Adds the lines for a test's definition. Lines that only apply to some instances are prefixed
 /// with their variants.
 fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
-    sheet.rows("file", test.source.clone());
-    sheet.rows("excluded", test.excluded.iter().map(ToString::to_string));
+    sheet.rows("file", &test.source);
+    sheet.rows("excluded", &test.excluded);
     sheet.rows(
         "excluded",
         test.not_by_default
@@ -285,11 +286,11 @@ fn rule(
 ) -> String {
     let comment = comment
         .as_ref()
-        .map(|comment| format!("  # {}", untrusted_text(comment, MAX_COMMENT_LENGTH)));
+        .map(|comment| untrusted_text(comment, MAX_COMMENT_LENGTH));
     format!(
         "{} by {rule}{}",
         says.join(", "),
-        comment.unwrap_or_default()
+        clause("  # ", comment, "")
     )
 }
 
@@ -354,9 +355,9 @@ impl Sheet {
     }
 
     /// Adds lines with the same label.
-    pub fn rows(&mut self, label: &'static str, texts: impl IntoIterator<Item = String>) {
+    pub fn rows(&mut self, label: &'static str, texts: impl IntoIterator<Item = impl Display>) {
         for text in texts {
-            self.row(label, &text);
+            self.row(label, &text.to_string());
         }
     }
 }

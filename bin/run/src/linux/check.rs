@@ -11,29 +11,8 @@ use flotilla_messages::{PeerRole, PeerUpdate};
 use flotilla_report::format::counted;
 
 use super::executors::ExecutorsError;
-use super::network::{Network, NetworkNeeds};
-
-/// The results of checking the machines in a request.
-#[derive(Debug)]
-pub struct MachineReport {
-    /// One row for each executor, this machine first.
-    pub rows: Vec<ExecutorRow>,
-    /// Whether a machine that the run would try to use is unusable.
-    pub has_unusable: bool,
-}
-
-/// The status of one executor.
-#[derive(Debug)]
-pub struct ExecutorRow {
-    /// The name of the executor in a run.
-    pub name: String,
-    /// How it is reached, such as `ssh`.
-    pub by: &'static str,
-    /// Whether a run would use it.
-    pub is_used: bool,
-    /// The executor's description of itself, or the reason why it is not used.
-    pub details: String,
-}
+use super::network::Network;
+use crate::machines::{ExecutorRow, MachineReport, NetworkNeeds};
 
 impl ExecutorRow {
     /// Creates a row from the executor's description of itself, or from the reason why it is not

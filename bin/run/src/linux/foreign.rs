@@ -1,7 +1,6 @@
 //! Detects builds for a CPU architecture that this machine cannot run. Their tests run on peers.
 
 use std::env::consts::ARCH;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -12,19 +11,14 @@ use crate::request::Request;
 use crate::tree::engines::program_file;
 
 /// A build that this machine cannot run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{} is built for {arch}", program.display())]
 pub struct ForeignBuild {
     /// The [number](flotilla_messages::Entry::build) of the build.
     pub(super) number: u32,
     /// The build's first program that targets another architecture.
     program: PathBuf,
     arch: &'static str,
-}
-
-impl fmt::Display for ForeignBuild {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} is built for {}", self.program.display(), self.arch)
-    }
 }
 
 /// Returns the builds under test that this machine cannot run.

@@ -18,8 +18,8 @@ mod network;
 mod outside_files;
 mod sandbox;
 
-pub use check::{ExecutorRow, MachineReport, check_machines};
+pub use check::check_machines;
 pub use executors::ExecutorsError;
-pub use network::{Network, NetworkNeeds, NoExecutors};
+pub use network::{Network, NoExecutors};
 pub use outside_files::{home_with_key, is_system_path};
 pub use sandbox::{READ_ONLY, checkout_confinement, sandbox, sandboxed_commands};

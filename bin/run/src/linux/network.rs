@@ -28,13 +28,14 @@ use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
 use flotilla_store::engine::{RequirementsError, arch_of, requirements, runs_here, runs_on};
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Inputs, LocalOnly, Outside, Products, RESERVED};
+use flotilla_suites::{Inputs, LocalOnly, Outside, RESERVED};
 use tokio::task::JoinHandle;
 
 use super::executors::{Executors, ExecutorsError, credentials};
 use super::fingerprint::fingerprints;
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::outside_files::{OutsideFileError, home_with_key, outside_files};
+use crate::machines::NetworkNeeds;
 use crate::request::{CacheMode, Machines, Request};
 use crate::slots::descriptors_for;
 use crate::tree::environment;
@@ -180,18 +181,6 @@ enum PeersError {
     OutsideFile(#[from] OutsideFileError),
     #[error("cannot open the checkout: {0}")]
     Tree(#[source] std::io::Error),
-}
-
-/// The parts of a run that are needed to find peers.
-pub struct NetworkNeeds<'a> {
-    /// What to run.
-    pub request: &'a Request,
-    /// The builds under test, with their tests.
-    pub tree: &'a Products,
-    /// The number of tests that run concurrently on this machine.
-    pub slots: usize,
-    /// The path of this program.
-    pub program: &'a Path,
 }
 
 impl Network {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_messages::{ListCommand, ListRunner};
+use flotilla_messages::ListCommand;
 use flotilla_os::{PathExt, ReadRoot, is_repository};
 
 use super::commands::command_runner;
@@ -64,7 +64,7 @@ pub enum GitError {
 
 /// Runs git for a tree.
 pub struct Git<'a> {
-    pub(super) root: &'a ReadRoot,
+    root: &'a ReadRoot,
     request: &'a Request,
     /// The timeout for each command.
     pub(super) timeout: Duration,
@@ -96,7 +96,7 @@ impl<'a> Git<'a> {
         if revisions.any(|revision| revision.starts_with('-')) {
             return Err(GitError::Option);
         }
-        let (mut session, top) = self.session(dir)?;
+        let top = self.top_level(dir)?;
         let options = [
             "-c",
             "core.quotePath=false",
@@ -109,10 +109,9 @@ impl<'a> Git<'a> {
             "--src-prefix=a/",
             "--dst-prefix=b/",
         ];
-        session.max_output = max_bytes;
         for revisions in comparisons {
             let args = [&options, *revisions, &["--"]].concat();
-            let diff = session.run(&top, &args)?;
+            let diff = self.run_with_limit(&top, &args, max_bytes)?;
             if !diff.is_empty() {
                 return Ok(diff);
             }
@@ -125,26 +124,9 @@ impl<'a> Git<'a> {
     /// # Errors
     /// Fails if git fails.
     pub fn untracked(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
-        let (session, _) = self.session(dir)?;
-        Ok(paths(dir, &session.run(dir, &UNTRACKED)?).collect())
-    }
-
-    /// Returns a session for the repository that contains `dir`, and the repository's top-level
-    /// directory.
-    fn session(&self, dir: &Path) -> Result<(GitSession, PathBuf), GitError> {
-        let environment = &self.request.environment;
-        let session = GitSession {
-            runner: command_runner(self.request, environment.variables.to_vec()),
-            environment: environment.clone(),
-            timeout: self.timeout,
-            max_output: MAX_LIST,
-        };
-        match session.top_level(dir) {
-            Err(GitError::Failed(message)) if environment.sandbox.is_some() => {
-                Err(GitError::Hidden(message))
-            }
-            top => Ok((session, top?)),
-        }
+        // Fails unless `dir` is in a working tree.
+        self.top_level(dir)?;
+        Ok(paths(dir, &self.run(dir, &UNTRACKED)?).collect())
     }
 
     /// Returns the absolute paths of the files in the tree's repository that differ from a
@@ -160,12 +142,12 @@ impl<'a> Git<'a> {
         if revision.starts_with('-') {
             return Err(GitError::Option);
         }
-        let (session, top) = self.session(self.root)?;
-        let named = session.run(self.root, &["rev-parse", "--revs-only", revision])?;
+        let top = self.top_level(self.root)?;
+        let named = self.run(self.root, &["rev-parse", "--revs-only", revision])?;
         if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
             return Err(GitError::Range(revision.into()));
         }
-        let mut changed = session.differing(&top, revision)?;
+        let mut changed = self.differing(&top, revision)?;
         // Only under `tests`, not in the whole tree: V8 has dozens of submodules, some of them
         // large.
         if let Some(tests) = tests
@@ -173,22 +155,11 @@ impl<'a> Git<'a> {
             .ok()
             .filter(|tests| tests.starts_with(&top))
         {
-            changed.extend(session.differing_in_nested(&tests, revision)?);
+            changed.extend(self.differing_in_nested(&tests, revision)?);
         }
         Ok(changed)
     }
-}
 
-/// The environment and limits for running git commands.
-struct GitSession {
-    runner: Box<dyn ListRunner>,
-    environment: Environment,
-    timeout: Duration,
-    /// The maximum output of a command, in bytes.
-    max_output: usize,
-}
-
-impl GitSession {
     /// Returns the files in the repository at `top` that differ from a revision. Includes the files
     /// of nested untracked repositories, but not those of submodules.
     fn differing(&self, top: &Path, revision: &str) -> Result<Vec<PathBuf>, GitError> {
@@ -255,7 +226,12 @@ impl GitSession {
 
     /// Returns the top directory of the working tree that contains `dir`.
     fn top_level(&self, dir: &Path) -> Result<PathBuf, GitError> {
-        let line = self.run(dir, &["rev-parse", "--show-toplevel"])?;
+        let line = match self.run(dir, &["rev-parse", "--show-toplevel"]) {
+            Err(GitError::Failed(message)) if self.request.environment.sandbox.is_some() => {
+                return Err(GitError::Hidden(message));
+            }
+            line => line?,
+        };
         let path = dir.join(flotilla_os::os_string(
             line.strip_suffix(b"\n").unwrap_or(&line),
         ));
@@ -264,15 +240,22 @@ impl GitSession {
 
     /// Runs git in a directory and returns its stdout.
     fn run(&self, dir: &Path, args: &[&str]) -> Result<Vec<u8>, GitError> {
+        self.run_with_limit(dir, args, MAX_LIST)
+    }
+
+    /// Like [`Self::run`], but fails if git prints more than `max_output` bytes.
+    fn run_with_limit(
+        &self,
+        dir: &Path,
+        args: &[&str],
+        max_output: usize,
+    ) -> Result<Vec<u8>, GitError> {
+        let environment = &self.request.environment;
         // Disallow all protocols, or a partial clone would block on the network to fetch missing
         // objects.
         let env = BTreeMap::from([("GIT_ALLOW_PROTOCOL".into(), String::new())]);
         let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
-        argv.extend(
-            named_repository(dir, &self.environment)
-                .into_iter()
-                .flatten(),
-        );
+        argv.extend(named_repository(dir, environment).into_iter().flatten());
         argv.extend(READ_ONLY.iter().chain(args).map(OsString::from));
         let unset_env = HOOK_VARIABLES.map(String::from).to_vec();
         let command = ListCommand {
@@ -280,9 +263,10 @@ impl GitSession {
             env,
             unset_env,
             timeout: self.timeout,
-            max_output: self.max_output,
+            max_output,
         };
-        let output = self.runner.run(&command).map_err(GitError::Start)?;
+        let runner = command_runner(self.request, environment.variables.to_vec());
+        let output = runner.run(&command).map_err(GitError::Start)?;
         if output.too_long {
             return Err(GitError::TooLong);
         }

@@ -229,8 +229,10 @@ impl Plan {
     /// Checks that the TESTS arguments match tests, and reports what is skipped.
     fn check_selection(&mut self, request: &Request, intent: Intent) -> Result<(), PlanError> {
         let products = &*self.products;
-        let without_data =
-            omitted::missing_data_of_selected(products, &self.root, &request.subject);
+        let test_root = omitted::test_root(&request.subject);
+        let without_data = omitted::missing_data(&self.root, &test_root, |suite| {
+            products.may_lack_data(suite)
+        });
         matching::check(products, &mut self.names, &without_data, request)?;
         let is_for_any = omitted::select_across_suites(products, &self.selectors);
         // Missing data is an error only for test262, because other suites still have some tests

@@ -58,7 +58,7 @@ impl RunContext {
     /// # Errors
     /// Returns the signal that was received, or the planning error.
     pub fn plan(&self, request: &Request, intent: Intent) -> Result<Plan, Stop> {
-        self.signals().map_err(RunError::Signals)?;
+        self.signals()?;
         request
             .environment
             .program
@@ -100,8 +100,8 @@ impl RunContext {
 
     /// Returns the signal watch, or the error if the process had no descriptor or thread left to
     /// create it.
-    pub(super) fn signals(&self) -> Result<InterruptWatch, Arc<io::Error>> {
-        self.signals.clone()
+    pub(super) fn signals(&self) -> Result<InterruptWatch, RunError> {
+        self.signals.clone().map_err(RunError::Signals)
     }
 
     /// Waits for a signal. Returns immediately if one was already received.

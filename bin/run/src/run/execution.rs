@@ -22,7 +22,8 @@ use super::record::{RunError, RunRecord, Stop, print_error};
 use super::reporting::{Reporting, Verdicts, outputs_in_tree, report_context};
 use crate::helper_commands::{reaper_command, shell_command};
 use crate::history::History;
-use crate::linux::{self, Network, NetworkNeeds};
+use crate::linux::{self, Network};
+use crate::machines::NetworkNeeds;
 use crate::outputs::{Reporters, Stage, keys};
 use crate::plan::{HeaderParts, Plan, header, keeps_order};
 use crate::request::{CutOff, MAX_FAILURES, Outputs, Request};
@@ -61,7 +62,7 @@ impl Execution<'_> {
             request, context, ..
         } = self;
         let program = request.environment.program.path()?;
-        let signals = context.signals().map_err(RunError::Signals)?;
+        let signals = context.signals()?;
         let outputs = outputs_in_tree(request, &self.plan.products);
         let header = self.begin();
         let mut executors = tokio::select! {

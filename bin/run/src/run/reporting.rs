@@ -245,7 +245,7 @@ impl<'a> Reporting<'a> {
         let mut info = RunInfo {
             configuration: history::configuration(&descriptions, request),
             jobs: self.slots,
-            rerun: self.rerun().map(Into::into),
+            rerun: self.rerun(),
             by_module: products.scoring() == Some(Scoring::ByModule),
             by_subtest: products.scoring() == Some(Scoring::BySubtest),
             ..context.recorded_in(run_info(request, &plan.selectors))

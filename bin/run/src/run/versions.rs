@@ -26,7 +26,7 @@ pub(super) fn versions(request: &Request, plan: &Plan) -> Versions {
     // If the suite is only a copy inside another repository, that repository's commit is not the
     // suite's.
     if let Some(checkout) = checkout.map(|dir| root.join(dir))
-        && checkout.join(".git").exists()
+        && flotilla_os::is_repository(&checkout)
     {
         versions.suite = checked_out(&checkout);
     }

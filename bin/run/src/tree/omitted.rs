@@ -36,15 +36,6 @@ pub fn test_root(subject: &Subject) -> PathBuf {
     }
 }
 
-/// Returns the selected suites whose data is missing.
-pub fn missing_data_of_selected(
-    tree: &Products,
-    root: &ReadRoot,
-    subject: &Subject,
-) -> Vec<MissingData> {
-    missing_data(root, &test_root(subject), |suite| tree.may_lack_data(suite))
-}
-
 /// Warns about suites that have fewer tests, or none, because their data is missing. If the
 /// selectors match any suite (`is_for_any`), lists the suites on a single line.
 pub fn warn_of_missing_data(without_data: &[MissingData], is_for_any: bool) {
@@ -321,7 +312,7 @@ pub struct MissingData {
 
 /// Returns the `wanted` suites whose data is missing. `test_root` is the directory that contains
 /// the suites. `DEPS` is read only if some data is missing.
-fn missing_data(
+pub fn missing_data(
     root: &ReadRoot,
     test_root: &Path,
     wanted: impl Fn(&str) -> bool,

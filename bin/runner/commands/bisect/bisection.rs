@@ -415,7 +415,7 @@ impl Bisection<'_> {
         let mut missing = self.checkout.switch(commit)?;
         // A submodule that contains tests is overwritten with the starting commit's files anyway.
         missing.retain(|submodule| !self.pinned.covers(&submodule.path));
-        Ok(missing.first().map(ToString::to_string))
+        Ok(missing.first().map(|submodule| submodule.message.clone()))
     }
 
     fn build(&mut self) -> Result<Option<String>, BisectError> {

@@ -83,33 +83,28 @@ fn has_option(args: &[OsString], start: &str) -> bool {
 
 /// Runs `runner help` with the remaining arguments. `whole` is the command definition, including
 /// all subcommands.
-pub fn main(args: &[OsString], whole: Command) -> Result<ExitCode, CommandError> {
-    print_topic(args, whole)?;
-    Ok(ExitCode::Success)
-}
-
-fn print_topic(args: &[OsString], mut command: Command) -> Result<(), CommandError> {
+pub fn main(args: &[OsString], mut whole: Command) -> Result<ExitCode, CommandError> {
     let name = args
         .first()
         .map(|word| word.to_string_lossy())
         .unwrap_or_default();
+    whole.build();
     if matches!(&*name, "" | "run" | "help") || name.starts_with('-') {
-        return Ok(print(&for_tree(args))?);
+        print(&for_tree(args))?;
+    } else if let Some(text) = guide(&name) {
+        print(text)?;
+    } else if let Some(command) = whole.find_subcommand_mut(&*name) {
+        command.print_long_help()?;
+    } else {
+        let topics = topics();
+        return Err(CommandError::NoMatch(format!(
+            "no help for '{name}'{}\n    guides: {}\n    subcommands: {}",
+            hint(nearest(&name, topics.into_iter().chain(SUBCOMMANDS))),
+            topics.join(" "),
+            SUBCOMMANDS.join(" ")
+        )));
     }
-    if let Some(text) = guide(&name) {
-        return Ok(print(text)?);
-    }
-    command.build();
-    if let Some(command) = command.find_subcommand_mut(&*name) {
-        return Ok(command.print_long_help()?);
-    }
-    let topics = topics();
-    Err(CommandError::NoMatch(format!(
-        "no help for '{name}'{}\n    guides: {}\n    subcommands: {}",
-        hint(nearest(&name, topics.into_iter().chain(SUBCOMMANDS))),
-        topics.join(" "),
-        SUBCOMMANDS.join(" ")
-    )))
+    Ok(ExitCode::Success)
 }
 
 #[cfg(test)]

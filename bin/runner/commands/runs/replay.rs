@@ -181,7 +181,7 @@ fn reporters<'a>(
     if let Some(matrix) = matrix {
         reporters.add_matrix(matrix);
     }
-    reporters.add_summary(reader.info().rerun.clone().map(Into::into));
+    reporters.add_summary(reader.info().rerun.clone());
     reporters.add_expectations(None);
     reporters.add_reports();
     reporters.add_logs(false);

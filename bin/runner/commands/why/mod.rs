@@ -234,10 +234,10 @@ impl Inquiry<'_> {
             Ok(_) => answer
                 .notes
                 .push("The current checkout does not have this test.".into()),
-            Err(error) => answer.notes.push(format!(
-                "Cannot read the current checkout: {}",
-                error.to_string().lines().next().unwrap_or_default()
-            )),
+            Err(error) => {
+                let note = format!("Cannot read the current checkout: {error}");
+                answer.notes.extend(note.lines().map(str::to_owned));
+            }
         }
         Ok(answer)
     }

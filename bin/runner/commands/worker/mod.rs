@@ -6,16 +6,9 @@ mod serve;
 #[cfg(target_os = "linux")]
 mod settings;
 
-use clap::{Command, CommandFactory};
-
 pub use self::options::WorkerCommand;
 #[cfg(target_os = "linux")]
 pub use self::serve::main;
-
-/// Returns the command line of `runner worker`.
-pub fn command() -> Command {
-    WorkerCommand::command()
-}
 
 /// Reports that the command is not supported on this platform.
 #[cfg(not(target_os = "linux"))]

@@ -12,7 +12,6 @@ use flotilla_net::join::{JoinSecret, SecretError};
 use flotilla_os::host_name;
 use flotilla_os::machine::allow_open_files;
 use flotilla_run::request::{Environment, expanded};
-use flotilla_run::slots::wanted_slots;
 
 use super::options::WorkerCommand;
 use super::settings;
@@ -103,10 +102,12 @@ impl WorkerCommand {
             }
         };
         let store = store.ok_or(WorkerCommandError::NoStore)?;
-        let jobs = self.jobs.or(work.jobs.map(u16::from));
-        let jobs = u16::try_from(wanted_slots(jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
+        // `--jobs=0` overrides the settings too, and means one per processor.
+        if let Some(jobs) = self.jobs {
+            work.jobs = NonZeroU16::new(jobs);
+        }
+        let jobs = work.jobs();
         allow_open_files(1024 + 10 * u64::from(jobs));
-        work.jobs = NonZeroU16::new(jobs);
         let settings = work.settings(Some(&flotilla_os::machine::program_path()?));
         let mut term = signal(SignalKind::terminate())?;
         let mut hup = signal(SignalKind::hangup())?;

@@ -16,6 +16,7 @@ mod tests;
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use flotilla_messages::Captured;
 
@@ -25,6 +26,9 @@ use crate::text::quoted;
 
 /// The prefix of a CHECK-NEXT pattern: an optional newline, then any prefix of the next line.
 const NEXT_LINE: &str = r"\n?[^\n]*";
+
+/// The end of a range that extends to the end of the output, whatever its length.
+const OPEN_END: usize = usize::MAX;
 
 /// Returns the failure reason if the output does not satisfy the test's CHECK lines. If the output
 /// was truncated, only its beginning is checked.
@@ -121,10 +125,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
     fn new(text: &'t str, budget: Budget) -> Self {
         Self {
             text,
-            rest: Span {
-                start: 0,
-                end: Span::OPEN,
-            },
+            rest: 0..OPEN_END,
             dag_matches: DagMatches::default(),
             labels: VecDeque::new(),
             variables: Variables::new(),
@@ -160,16 +161,13 @@ impl<'t, 'd> Matcher<'t, 'd> {
             .filter(|directive| directive.kind == DirectiveKind::Label)
         {
             let pattern = self.compile(directive)?;
-            let within = *self.labels.back().unwrap_or(&self.rest);
-            let Some(found) = self.search(directive, &pattern, within)? else {
-                return Err(self.missing(directive, within));
+            let within = self.labels.back().unwrap_or(&self.rest).clone();
+            let Some(found) = self.search(directive, &pattern, within.clone())? else {
+                return Err(self.missing(directive, &within));
             };
             // The label's match splits the last section in two.
             self.labels.back_mut().unwrap_or(&mut self.rest).end = found.range.start;
-            self.labels.push_back(Span {
-                start: found.range.end,
-                end: within.end,
-            });
+            self.labels.push_back(found.range.end..within.end);
         }
         Ok(())
     }
@@ -207,7 +205,9 @@ impl<'t, 'd> Matcher<'t, 'd> {
             DirectiveKind::Label => {
                 self.check_excluded(self.rest.end)?;
                 // Every label was found up front, so the queue has an entry for this one.
-                self.rest = self.labels.pop_front().unwrap_or(self.rest);
+                if let Some(section) = self.labels.pop_front() {
+                    self.rest = section;
+                }
             }
             DirectiveKind::Not => {
                 // A CHECK-NOT applies up to the next match, so defer it until that match is found.
@@ -249,25 +249,20 @@ impl<'t, 'd> Matcher<'t, 'd> {
             Anchor::Anywhere
         };
         pattern
-            .search(
-                self.text,
-                within.start..within.end,
-                anchor,
-                &mut self.budget,
-            )
+            .search(self.text, within, anchor, &mut self.budget)
             .map_err(|error| Failure::unchecked(directive, error))
     }
 
     /// Searches from the current position, or in the rest of the current line.
     fn find(&mut self, directive: &Directive, pattern: &Pattern) -> Result<(), Failure> {
-        let mut within = self.rest;
+        let mut within = self.rest.clone();
         if directive.kind == DirectiveKind::Same
             && let Some(end) = self.end_of_line()
         {
             within.end = within.end.min(end);
         }
-        let Some(found) = self.search(directive, pattern, within)? else {
-            return Err(self.missing(directive, within));
+        let Some(found) = self.search(directive, pattern, within.clone())? else {
+            return Err(self.missing(directive, &within));
         };
         self.move_to(directive, found.range.end)?;
         self.set(directive, pattern, &found)
@@ -276,7 +271,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
     fn next(&mut self, directive: &Directive) -> Result<(), Failure> {
         self.skip_line(directive)?;
         let pattern = self.compile(directive)?;
-        let Some(found) = self.search(directive, &pattern, self.rest)? else {
+        let Some(found) = self.search(directive, &pattern, self.rest.clone())? else {
             return Err(self.not_next(directive));
         };
         self.move_to(directive, found.range.end)?;
@@ -295,27 +290,21 @@ impl<'t, 'd> Matcher<'t, 'd> {
     /// Searches the text that the other CHECK-DAGs in the sequence have not matched.
     fn dag(&mut self, directive: &Directive) -> Result<(), Failure> {
         let pattern = self.compile(directive)?;
-        for gap in self.dag_matches.gaps(self.rest) {
+        for gap in self.dag_matches.gaps(&self.rest) {
             if let Some(found) = self.search(directive, &pattern, gap)? {
-                self.dag_matches.add(Span {
-                    start: found.range.start,
-                    end: found.range.end,
-                });
+                self.dag_matches.add(found.range.clone());
                 return self.set(directive, &pattern, &found);
             }
         }
-        Err(self.missing(directive, self.rest))
+        Err(self.missing(directive, &self.rest))
     }
 
     /// Checks and clears the pending CHECK-NOTs. Fails if one matches before `end`.
     fn check_excluded(&mut self, end: usize) -> Result<(), Failure> {
-        let within = Span {
-            start: self.excluded_from,
-            end,
-        };
+        let within = self.excluded_from..end;
         for directive in std::mem::take(&mut self.excluded) {
             let pattern = self.compile(directive)?;
-            if let Some(found) = self.search(directive, &pattern, within)? {
+            if let Some(found) = self.search(directive, &pattern, within.clone())? {
                 let why = format!(
                     "found {} in {}",
                     quoted(&directive.text),
@@ -384,12 +373,12 @@ const HINT_CHARS: usize = 5;
 
 /// Failure messages.
 impl Matcher<'_, '_> {
-    fn missing(&self, directive: &Directive, within: Span) -> Failure {
+    fn missing(&self, directive: &Directive, within: &Span) -> Failure {
         let wanted = quoted(&directive.text);
         let (first, line) = line_at(self.text, within.start);
         let place = match directive.kind {
             DirectiveKind::Same => format!("the rest of line {first} of the output"),
-            kind if kind == DirectiveKind::Label || within.end == Span::OPEN => {
+            kind if kind == DirectiveKind::Label || within.end == OPEN_END => {
                 format!("the output from line {first} on")
             }
             _ => {
@@ -433,7 +422,7 @@ impl Matcher<'_, '_> {
                 Pattern::new("", &pieces, &self.variables, &mut budget).and_then(|pattern| {
                     pattern.search(
                         self.text,
-                        self.rest.start..Span::OPEN,
+                        self.rest.start..OPEN_END,
                         Anchor::Anywhere,
                         &mut budget,
                     )
@@ -484,17 +473,8 @@ fn with_newlines(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// A range of the output in bytes. The last range ends at [`Span::OPEN`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Span {
-    start: usize,
-    end: usize,
-}
-
-impl Span {
-    /// The end of a range that extends to the end of the output, whatever its length.
-    const OPEN: usize = usize::MAX;
-}
+/// A range of the output in bytes. The last range ends at [`OPEN_END`].
+type Span = Range<usize>;
 
 /// The ranges matched by CHECK-DAGs, sorted and disjoint.
 #[derive(Clone, Debug, Default)]
@@ -507,23 +487,21 @@ impl DagMatches {
         // Merge the new span with any that it overlaps or touches.
         let first = self.spans.partition_point(|span| span.end < added.start);
         let after = self.spans.partition_point(|span| span.start <= added.end);
-        let merged = self.spans[first..after]
-            .iter()
-            .fold(added, |all, one| Span {
-                start: all.start.min(one.start),
-                end: all.end.max(one.end),
-            });
+        let mut merged = added;
+        for span in &self.spans[first..after] {
+            merged = merged.start.min(span.start)..merged.end.max(span.end);
+        }
         self.spans.splice(first..after, [merged]);
     }
 
     /// The parts of `within` that these matches do not cover.
-    fn gaps(&self, within: Span) -> Vec<Span> {
+    fn gaps(&self, within: &Span) -> Vec<Span> {
         let starts = std::iter::once(within.start).chain(self.spans.iter().map(|span| span.end));
         let ends = self.spans.iter().map(|span| span.start).chain([within.end]);
         starts
             .zip(ends)
             .filter(|(start, end)| start < end)
-            .map(|(start, end)| Span { start, end })
+            .map(|(start, end)| start..end)
             .collect()
     }
 

@@ -2,8 +2,8 @@
 
 use flotilla_messages::judge::{HarnessReport, PhaseSigns};
 use flotilla_messages::{
-    Captured, Checks, Compare, CompareBy, CrashRule, ExitRule, Judge, Negative, Patterns, Phase,
-    SkipRule, Stream, TemplateRules, Uncaught,
+    Captured, Checks, Compare, CompareBy, CrashRule, ExitRule, Judge, LineRules, Negative,
+    Patterns, Phase, SkipRule, Stream, TemplateRules, Uncaught,
 };
 use proptest::prelude::*;
 
@@ -131,7 +131,7 @@ fn v8s() -> impl Strategy<Value = Judge> {
                 exit_code_counts: other,
                 rules: TemplateRules::default(),
             },
-            1 => Judge::Lines {
+            1 => Judge::Lines(LineRules {
                 comments: one,
                 exit_code_counts: other,
                 skip_linker_warnings: true,
@@ -139,7 +139,7 @@ fn v8s() -> impl Strategy<Value = Judge> {
                 skip_unknown_flags: one,
                 every_block: one,
                 blank_passes: negative,
-            },
+            }),
             2 => Judge::Exception {
                 expected,
                 negative,

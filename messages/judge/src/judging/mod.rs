@@ -7,14 +7,13 @@ use flotilla_messages::judge::{
 use flotilla_messages::{Exit, Outcome, Output, Subtests};
 
 use crate::allocations::Allocations;
-use crate::checks::{self};
 use crate::golden::Golden;
 use crate::printed::{CheckResult, Printed, TooLong, Watcher, line_reader};
 use crate::regexes::RegexCache;
 use crate::subtests::{self, Records};
 use crate::test262::HostPatterns;
 use crate::text::quoted;
-use crate::{crash, exception, filecheck, grokdump, node, template, test262};
+use crate::{checks, crash, exception, filecheck, grokdump, node, template, test262};
 
 /// Judges a test by its complete output, even if only part of it is captured.
 ///
@@ -265,13 +264,11 @@ fn failure<'t>(
             Some(why) if *exit_code_counts => Ok(Some(why)),
             _ => stdout_lines(),
         },
-        Judge::Lines {
-            blank_passes: true, ..
-        } if exit.success() && stdout.is_blank()? => Ok(None),
-        Judge::Lines {
-            exit_code_counts, ..
-        } => match exit_failure(exit) {
-            Some(why) if *exit_code_counts => Ok(Some(why)),
+        Judge::Lines(rules) if rules.blank_passes && exit.success() && stdout.is_blank()? => {
+            Ok(None)
+        }
+        Judge::Lines(rules) => match exit_failure(exit) {
+            Some(why) if rules.exit_code_counts => Ok(Some(why)),
             _ => stdout_lines(),
         },
         Judge::FileCheck { fails, with_stderr } => {
@@ -399,7 +396,7 @@ mod long_stream_tests;
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::{Captured, Exit};
+    use flotilla_messages::{Captured, Exit, LineRules};
 
     use super::*;
 
@@ -480,14 +477,16 @@ mod tests {
     #[test]
     fn old_line_judges_do_not_look_at_the_exit_code() {
         let output = Output::for_tests("a\n", Exit::Code(1));
-        let lines = |exit_code_counts| Judge::Lines {
-            comments: false,
-            exit_code_counts,
-            skip_linker_warnings: true,
-            skip_hashes: true,
-            skip_unknown_flags: false,
-            every_block: false,
-            blank_passes: false,
+        let lines = |exit_code_counts| {
+            Judge::Lines(LineRules {
+                comments: false,
+                exit_code_counts,
+                skip_linker_warnings: true,
+                skip_hashes: true,
+                skip_unknown_flags: false,
+                every_block: false,
+                blank_passes: false,
+            })
         };
         assert_eq!(
             judge(&lines(true), &output, Some(b"a\n")).outcome,
@@ -501,14 +500,16 @@ mod tests {
 
     #[test]
     fn blank_output_passes_where_it_says_that_flags_contradict_each_other() {
-        let lines = |blank_passes| Judge::Lines {
-            comments: true,
-            exit_code_counts: true,
-            skip_linker_warnings: true,
-            skip_hashes: true,
-            skip_unknown_flags: false,
-            every_block: false,
-            blank_passes,
+        let lines = |blank_passes| {
+            Judge::Lines(LineRules {
+                comments: true,
+                exit_code_counts: true,
+                skip_linker_warnings: true,
+                skip_hashes: true,
+                skip_unknown_flags: false,
+                every_block: false,
+                blank_passes,
+            })
         };
         let outcome = |blank_passes, stdout, code| {
             judge(

@@ -295,7 +295,7 @@ fn a_message_without_a_stack_is_found_in_the_source_if_only_one_line_has_it() {
 
 #[test]
 fn of_compared_output_only_the_lines_that_differ_count() {
-    let webkit = Judge::Lines {
+    let webkit = Judge::Lines(LineRules {
         comments: true,
         exit_code_counts: true,
         skip_linker_warnings: false,
@@ -303,7 +303,7 @@ fn of_compared_output_only_the_lines_that_differ_count() {
         blank_passes: false,
         skip_unknown_flags: false,
         every_block: false,
-    };
+    });
     let expected = "# licence\n\nFAIL known should be 1.\nPASS a.length is 2\nPASS a.length is 2\n";
     let printed =
         "FAIL known should be 1.\nPASS a.length is 2\nFAIL a.length should be 2. Was 3.\n";

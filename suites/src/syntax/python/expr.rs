@@ -3,7 +3,7 @@
 use flotilla_messages::nearest::hint;
 
 use super::Problem;
-use super::token::{Spanned, Token, tokenize};
+use super::token::{Spanned, Token, split_name, tokenize};
 
 /// The maximum nesting depth of brackets, `not` and subscripts. V8's files need 7.
 pub const MAX_DEPTH: usize = 64;
@@ -15,6 +15,13 @@ pub struct Expr {
     pub at: usize,
     /// The expression itself.
     pub kind: Kind,
+}
+
+impl Expr {
+    /// Returns a problem at the start of this expression.
+    pub fn problem(&self, message: impl Into<String>) -> Problem {
+        Problem::new(self.at, message)
+    }
 }
 
 /// The kinds of expressions that test trees use. Chains (`a or b or c`) are flat, so depth is
@@ -319,12 +326,7 @@ impl<'t, 'a> Parser<'t, 'a> {
                     Problem::new(at, format!("'{digits}' is not a supported integer"))
                 })?)
             }
-            Token::Name(name)
-                if matches!(
-                    *name,
-                    "or" | "and" | "in" | "not" | "lambda" | "if" | "else" | "for"
-                ) =>
-            {
+            Token::Name("or" | "and" | "in" | "not" | "lambda" | "if" | "else" | "for") => {
                 return Err(self.unexpected(EXPECTED));
             }
             Token::Name(name) => {
@@ -355,27 +357,18 @@ impl<'t, 'a> Parser<'t, 'a> {
 
     /// Parses one argument of a call: `a` or `name=a`.
     fn argument(&mut self) -> Result<Expr, Problem> {
-        let [
-            Spanned {
-                token: Token::Name(name),
-                at,
-            },
-            Spanned {
-                token: Token::Op("="),
-                ..
-            },
-            ..,
-        ] = &self.tokens[self.next..]
-        else {
-            return self.expr();
+        let at = self.position();
+        let name = match split_name(&self.tokens[self.next..]) {
+            Some((name, [sign, ..])) if sign.is_op("=") => name,
+            _ => return self.expr(),
         };
         self.next += 2;
         self.descend()?;
         let value = self.expr()?;
         self.depth -= 1;
         Ok(Expr {
-            at: *at,
-            kind: Kind::Named((*name).into(), Box::new(value)),
+            at,
+            kind: Kind::Named(name.into(), Box::new(value)),
         })
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::expr::{Expr, Kind, parse_tokens};
-use super::token::{Spanned, Token, each_line, outside_brackets};
+use super::token::{Spanned, Token, each_line, outside_brackets, split_name};
 use super::{Diagnostic, Problem};
 
 /// The maximum number of values in one module's assignments. Without a limit, repeated sums could
@@ -79,23 +79,16 @@ impl ModuleValue {
     }
 }
 
-/// The literal values that a module assigns to names at its top level.
-#[derive(Clone, Debug, Default)]
+/// The literal values that a module assigns to names at its top level. It can also be
+/// deserialized from the values that a Python interpreter computed.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(transparent)]
 pub struct Module {
     /// The values, ignoring the effects of unsupported statements.
     values: BTreeMap<String, ModuleValue>,
     /// The names whose values depend on an unsupported statement, each with that statement.
+    #[serde(skip)]
     unsupported: BTreeMap<String, Diagnostic>,
-}
-
-/// Builds a module from values that a Python interpreter computed.
-impl From<BTreeMap<String, ModuleValue>> for Module {
-    fn from(values: BTreeMap<String, ModuleValue>) -> Self {
-        Self {
-            values,
-            unsupported: BTreeMap::new(),
-        }
-    }
 }
 
 impl Module {
@@ -252,10 +245,7 @@ impl Module {
                         value.clone()
                     }
                     None => {
-                        return Err(Problem::new(
-                            expr.at,
-                            format!("'{name}' is not defined here"),
-                        ));
+                        return Err(expr.problem(format!("'{name}' is not defined here")));
                     }
                 },
             },
@@ -285,23 +275,23 @@ impl Module {
                         .and_then(|n| items.into_iter().nth(n)),
                     _ => None,
                 };
-                found.ok_or_else(|| Problem::new(expr.at, "no such element"))?
+                found.ok_or_else(|| expr.problem("no such element"))?
             }
             Kind::Call(of, arguments) => match (&of.kind, arguments.as_slice()) {
                 (Kind::Name(name), []) if is_collection(name) => ModuleValue::List(Vec::new()),
                 (Kind::Name(name), [argument]) if is_collection(name) => {
                     match self.value(argument, budget)? {
                         ModuleValue::List(items) => ModuleValue::List(items),
-                        _ => return Err(Problem::new(argument.at, "expected a list")),
+                        _ => return Err(argument.problem("expected a list")),
                     }
                 }
-                _ => return Err(Problem::new(expr.at, "calls are not supported")),
+                _ => return Err(expr.problem("calls are not supported")),
             },
             Kind::Attribute(..) | Kind::Named(..) => {
-                return Err(Problem::new(expr.at, "attributes are not supported here"));
+                return Err(expr.problem("attributes are not supported here"));
             }
             Kind::Not(_) | Kind::And(_) | Kind::Or(_) | Kind::Compare(..) => {
-                return Err(Problem::new(expr.at, "conditions are not supported here"));
+                return Err(expr.problem("conditions are not supported here"));
             }
         };
         spend(budget, 1, expr.at)?;
@@ -353,9 +343,7 @@ impl<'t, 'a> Change<'t, 'a> {
             Token::Op(":") => outside("=").map(|at| Self::Assign(&rest[at + 1..])),
             Token::Op("[") => match outside("=") {
                 Some(at) => {
-                    let close = rest[..at]
-                        .iter()
-                        .rposition(|token| token.token == Token::Op("]"))?;
+                    let close = rest[..at].iter().rposition(|token| token.is_op("]"))?;
                     let is_one =
                         outside_brackets(&rest[1..close], "[").is_none() && close + 1 == at;
                     Some(if is_one {
@@ -366,22 +354,9 @@ impl<'t, 'a> Change<'t, 'a> {
                 }
                 None => Some(Self::Unknown),
             },
-            Token::Op(".") => match rest {
-                [
-                    _,
-                    Spanned {
-                        token: Token::Name(method),
-                        ..
-                    },
-                    Spanned {
-                        token: Token::Op("("),
-                        ..
-                    },
-                    ..,
-                ] => {
-                    let close = rest
-                        .iter()
-                        .rposition(|token| token.token == Token::Op(")"))?;
+            Token::Op(".") => match split_name(&rest[1..]) {
+                Some((method, [open, ..])) if open.is_op("(") => {
+                    let close = rest.iter().rposition(|token| token.is_op(")"))?;
                     Some(Self::Call(method, &rest[3..close.max(3)]))
                 }
                 _ => Some(Self::Unknown),

@@ -202,7 +202,7 @@ impl Run {
                             Rc::new(pairs.iter().map(|(key, _)| key.clone()).collect())
                         }
                         _ => {
-                            return Err(Problem::new(values.at, "expected a list or a dictionary"));
+                            return Err(values.problem("expected a list or a dictionary"));
                         }
                     };
                     let mut returned = None;
@@ -243,9 +243,9 @@ impl Run {
                 "None" => ObjectValue::None,
                 "True" => ObjectValue::Bool(true),
                 "False" => ObjectValue::Bool(false),
-                name => scope.get(name).ok_or_else(|| {
-                    Problem::new(expr.at, format!("'{name}' is not defined here"))
-                })?,
+                name => scope
+                    .get(name)
+                    .ok_or_else(|| expr.problem(format!("'{name}' is not defined here")))?,
             },
             Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => {
                 let items = items
@@ -284,10 +284,7 @@ impl Run {
                             ObjectValue::List(Rc::new(a.iter().chain(b.iter()).cloned().collect()))
                         }
                         _ => {
-                            return Err(Problem::new(
-                                term.at,
-                                "only lists and strings can be added",
-                            ));
+                            return Err(term.problem("only lists and strings can be added"));
                         }
                     };
                 }
@@ -306,16 +303,13 @@ impl Run {
                     }
                     _ => None,
                 };
-                found.ok_or_else(|| Problem::new(index.at, "no such element"))?
+                found.ok_or_else(|| index.problem("no such element"))?
             }
             Kind::Attribute(of, name) => match (self.value(of, scope)?, name.as_str()) {
                 (ObjectValue::Dict(pairs), "keys") => ObjectValue::Method(pairs, true),
                 (ObjectValue::Dict(pairs), "values") => ObjectValue::Method(pairs, false),
                 _ => {
-                    return Err(Problem::new(
-                        expr.at,
-                        format!("'.{name}' is not supported here"),
-                    ));
+                    return Err(expr.problem(format!("'.{name}' is not supported here")));
                 }
             },
             Kind::Call(of, arguments) => {
@@ -345,7 +339,7 @@ impl Run {
                 }
                 ObjectValue::Bool(true)
             }
-            Kind::Named(..) => return Err(Problem::new(expr.at, "expected a value")),
+            Kind::Named(..) => return Err(expr.problem("expected a value")),
         })
     }
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::Problem;
 use super::expr::{Expr, MAX_DEPTH, parse_tokens};
-use super::token::{Spanned, Token, outside_brackets, tokenize_python2};
+use super::token::{Spanned, Token, outside_brackets, split_name, tokenize_python2};
 
 /// A statement.
 #[derive(Debug)]
@@ -49,16 +49,7 @@ impl<'t, 'a> Line<'t, 'a> {
     /// Returns the line's first word and the tokens after it. If the line does not begin with a
     /// name, returns an empty word and all tokens.
     fn keyword(&self) -> (&'a str, &'t [Spanned<'a>]) {
-        match self.tokens {
-            [
-                Spanned {
-                    token: Token::Name(word),
-                    ..
-                },
-                rest @ ..,
-            ] => (word, rest),
-            _ => ("", self.tokens),
-        }
+        split_name(self.tokens).unwrap_or(("", self.tokens))
     }
 }
 
@@ -72,13 +63,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Statement>, Problem> {
     for line in tokens.split(|token| matches!(token.token, Token::Newline | Token::End)) {
         // Some templates end lines with `;`, as in JavaScript. Ignore it.
         let line = match line {
-            [
-                rest @ ..,
-                Spanned {
-                    token: Token::Op(";"),
-                    ..
-                },
-            ] => rest,
+            [rest @ .., last] if last.is_op(";") => rest,
             line => line,
         };
         let Some(first) = line.first() else { continue };
@@ -136,25 +121,15 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 
     fn statement(&mut self, line: &Line<'t, 'a>, depth: usize) -> Result<Statement, Problem> {
         let (word, rest) = line.keyword();
+        if word == "for"
+            && let Some((name, rest)) = split_name(rest)
+            && let Some(("in", values)) = split_name(rest)
+        {
+            let (values, body) = self.compound(line, values, depth)?;
+            return Ok(Statement::For(name.into(), values, body));
+        }
         match (word, rest) {
             ("def", _) => self.define(line, depth),
-            (
-                "for",
-                [
-                    Spanned {
-                        token: Token::Name(name),
-                        ..
-                    },
-                    Spanned {
-                        token: Token::Name("in"),
-                        ..
-                    },
-                    values @ ..,
-                ],
-            ) => {
-                let (values, body) = self.compound(line, values, depth)?;
-                Ok(Statement::For((*name).into(), values, body))
-            }
             ("if", condition) => {
                 let mut branches = vec![self.compound(line, condition, depth)?];
                 while let Some(next) = self.follows(line, "elif") {
@@ -162,18 +137,12 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
                 }
                 let otherwise = match self.follows(line, "else") {
                     Some(next) => {
-                        let [
-                            Spanned {
-                                token: Token::Op(":"),
-                                ..
-                            },
-                        ] = next.keyword().1
-                        else {
+                        if !matches!(next.keyword().1, [colon] if colon.is_op(":")) {
                             return Err(Problem::new(
                                 next.at(),
                                 "expected 'else:' alone on its line",
                             ));
-                        };
+                        }
                         self.body(next, depth)?
                     }
                     None => Vec::new(),
@@ -191,16 +160,9 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
                 line.at(),
                 format!("'{word}' statements are not supported here"),
             )),
-            (
-                name,
-                [
-                    Spanned {
-                        token: Token::Op("="),
-                        ..
-                    },
-                    value @ ..,
-                ],
-            ) if !name.is_empty() => Ok(Statement::Assign(name.into(), parse_tokens(value)?)),
+            (name, [sign, value @ ..]) if !name.is_empty() && sign.is_op("=") => {
+                Ok(Statement::Assign(name.into(), parse_tokens(value)?))
+            }
             _ => Ok(Statement::Expr(parse_tokens(line.tokens)?)),
         }
     }
@@ -223,20 +185,15 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
         tokens: &[Spanned<'a>],
         depth: usize,
     ) -> Result<(Expr, Vec<Statement>), Problem> {
-        let [
-            expr @ ..,
-            Spanned {
-                token: Token::Op(":"),
-                ..
-            },
-        ] = tokens
-        else {
-            return Err(Problem::new(
+        match tokens {
+            [expr @ .., last] if last.is_op(":") => {
+                Ok((parse_tokens(expr)?, self.body(line, depth)?))
+            }
+            _ => Err(Problem::new(
                 line.at(),
                 "expected a line that ends with ':'",
-            ));
-        };
-        Ok((parse_tokens(expr)?, self.body(line, depth)?))
+            )),
+        }
     }
 
     /// Parses the block below a line.
@@ -252,56 +209,26 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 
     fn define(&mut self, line: &Line<'t, 'a>, depth: usize) -> Result<Statement, Problem> {
         let expected = || Problem::new(line.at(), "expected 'def name(parameters):'");
-        let [
-            Spanned {
-                token: Token::Name(name),
-                ..
-            },
-            Spanned {
-                token: Token::Op("("),
-                ..
-            },
-            inner @ ..,
-            Spanned {
-                token: Token::Op(")"),
-                ..
-            },
-            Spanned {
-                token: Token::Op(":"),
-                ..
-            },
-        ] = line.keyword().1
-        else {
+        let (name, rest) = split_name(line.keyword().1).ok_or_else(expected)?;
+        let [open, inner @ .., close, colon] = rest else {
             return Err(expected());
         };
+        if !(open.is_op("(") && close.is_op(")") && colon.is_op(":")) {
+            return Err(expected());
+        }
         let mut parameters = Vec::new();
         for parameter in split_at_commas(inner) {
-            match parameter {
-                [
-                    Spanned {
-                        token: Token::Name(name),
-                        ..
-                    },
-                ] => parameters.push(((*name).into(), None)),
-                [
-                    Spanned {
-                        token: Token::Name(name),
-                        ..
-                    },
-                    Spanned {
-                        token: Token::Op("="),
-                        ..
-                    },
-                    value @ ..,
-                ] => {
-                    parameters.push(((*name).into(), Some(parse_tokens(value)?)));
-                }
+            let (name, rest) = split_name(parameter).ok_or_else(expected)?;
+            let default = match rest {
+                [] => None,
+                [sign, value @ ..] if sign.is_op("=") => Some(parse_tokens(value)?),
                 _ => return Err(expected()),
-            }
+            };
+            parameters.push((name.into(), default));
         }
         let body = self.body(line, depth)?;
         Ok(Statement::Define(Rc::new(Function {
-            name: (*name).into(),
+            name: name.into(),
             parameters,
             body,
         })))

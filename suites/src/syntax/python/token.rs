@@ -28,6 +28,21 @@ pub struct Spanned<'a> {
     pub at: usize,
 }
 
+impl Spanned<'_> {
+    /// Returns whether this is the operator or bracket `op`.
+    pub fn is_op(&self, op: &str) -> bool {
+        matches!(self.token, Token::Op(own) if own == op)
+    }
+}
+
+/// If `tokens` begin with a name, returns it and the tokens after it.
+pub fn split_name<'t, 'a>(tokens: &'t [Spanned<'a>]) -> Option<(&'a str, &'t [Spanned<'a>])> {
+    match tokens.first()?.token {
+        Token::Name(name) => Some((name, &tokens[1..])),
+        _ => None,
+    }
+}
+
 /// Multi-character operators. Each is listed before any operator that is a prefix of it.
 const LONG_OPS: [&str; 18] = [
     "**=", "//=", "==", "!=", "<=", ">=", "->", "**", "//", "+=", "-=", "*=", "/=", "%=", "|=",

@@ -80,12 +80,8 @@ impl ShellProbe {
         let Some((judge, output)) = self.attempt(host, check)? else {
             return Ok(None);
         };
-        let files = recipe
-            .assemble(&root, |path| root.read(path))
-            .map_err(|error| self.error(error.source))?;
-        let program = files.harness.unwrap_or_default();
-        let written = self.files.replace(PROGRAM.as_ref(), &program);
-        written.map_err(|error| self.error(error))?;
+        let files = self.assemble(&recipe, &root)?;
+        self.write(PROGRAM, &files.harness.unwrap_or_default())?;
         Ok(Some(WarmCheck {
             title: check.title,
             args,

@@ -1,14 +1,8 @@
 //! V8's names for this machine, and a check of its SIMD support.
 
-use flotilla_messages::System;
 use flotilla_os::machine::cpuinfo;
 
 use crate::kit::host_arch;
-
-/// Returns the name of this machine's system in status files.
-pub fn host_system() -> &'static str {
-    System::HOST.v8_name()
-}
 
 /// Whether this machine lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`:
 /// IsS390SimdSupported, GuessPowerProcessorVersion). False if `arch` is not this machine's, or if

@@ -373,11 +373,6 @@ impl V8Build {
         !self.keys.is_empty()
     }
 
-    /// Returns the names of the build's status variables.
-    pub fn variable_names(&self) -> impl Iterator<Item = &str> {
-        self.variables.keys().map(String::as_str)
-    }
-
     /// Returns what V8's runner prints under "Autodetected", or lists as the build's options from
     /// V8 11.5 on. Empty if there is no build.
     pub fn detected(&self) -> Vec<String> {

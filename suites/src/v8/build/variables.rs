@@ -1,7 +1,9 @@
 //! The names available to conditions in status files: the build's variables, and the constants.
 
+use flotilla_messages::System;
+
 use super::V8Build;
-use super::host::{has_lsx, host_system, lacks_simd};
+use super::host::{has_lsx, lacks_simd};
 use crate::expectations::{ConditionValue, Variables};
 use crate::kit::error::{BuildConfigError, OpenError};
 use crate::kit::options::Options;
@@ -81,7 +83,7 @@ impl V8Build {
         let system = match (self.has(Property::Android), self.has(Property::Ios)) {
             (true, _) => "android",
             (_, true) => "ios",
-            _ => host_system(),
+            _ => System::HOST.v8_name(),
         };
         variables.set("system", system);
         variables.set(
@@ -125,16 +127,6 @@ impl V8Build {
         variables
     }
 
-    /// Returns the former names of properties, with their values, for conditions in trees of
-    /// unknown version.
-    pub fn renamed(&self, dialect: &Dialect) -> impl Iterator<Item = (&'static str, bool)> {
-        dialect
-            .build
-            .renamed
-            .iter()
-            .map(|(old, new)| (*old, self.holds(new)))
-    }
-
     fn lacks_simd(&self, extra_flags: &[String], dialect: &Dialect, simd_mips: bool) -> bool {
         let rules = &dialect.build.no_simd;
         let arch = self.arch.as_str();
@@ -164,8 +156,8 @@ pub fn variables(
     // Neither the tree nor a build identifies the version, so conditions may use the variable names
     // of any version.
     if tree.assumed && build.config.is_none() {
-        for (name, holds) in build.renamed(dialect) {
-            variables.set(name, holds);
+        for (former, current) in dialect.build.renamed {
+            variables.set(*former, build.holds(current));
         }
     }
     variables.set(ALWAYS, true);
@@ -215,9 +207,8 @@ pub fn check_keys(
     let mut missing: Vec<&str> = build.missing.iter().map(String::as_str).collect();
     if matches!(tree.dialect.build.keys, ConfigKeys::Every { .. }) {
         let constants = constants(tables, &tree.dialect);
-        let clashes =
-            |key: &&str| *key == ALWAYS || constants.iter().any(|constant| constant == key);
-        if let Some(key) = build.variable_names().find(clashes) {
+        let clashes = |key: &&String| *key == ALWAYS || constants.contains(key);
+        if let Some(key) = build.variables.keys().find(clashes) {
             return Err(invalid(BuildConfigError::Constant(key.into())));
         }
         for (key, _) in &tables.per_build {

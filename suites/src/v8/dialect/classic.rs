@@ -218,51 +218,44 @@ const SUITES_6_5: Suites = Suites::new(&[
     MKGROKDUMP_6,
 ]);
 
-const fn suites(
-    intl: SuiteRules,
-    preparser: SuiteRules,
-    inspector: SuiteRules,
-) -> [SuiteRules; 18] {
-    [
-        MJSUNIT_5,
-        MESSAGE_5,
-        WEBKIT_5,
-        intl,
-        preparser,
-        FUZZER_5,
-        BENCHMARKS_5,
-        SuiteRules {
-            order: MODE_FIRST,
-            extensions: JS,
-            ..MOZILLA
-        },
-        CCTEST_5,
-        UNITTESTS_5,
-        SuiteRules {
-            name: "inspector_protocol_parser_test",
-            shell: "inspector_protocol_parser_test",
-            ..UNITTESTS_5
-        },
-        PROMISES_5,
-        SIMDJS_5,
-        TEST262_5,
-        DEBUGGER_5,
-        inspector,
-        MKGROKDUMP_6,
-        SuiteRules {
-            extensions: JS,
-            order: ORDER,
-            source_flags: &[],
-            proposals: false,
-            test_dirs: SUITE.test_dirs,
-            ..WASM_SPEC_TESTS
-        },
-    ]
-}
+const SUITES_5_4: Suites = Suites::new(&[
+    MJSUNIT_5,
+    MESSAGE_5,
+    WEBKIT_5,
+    INTL_5,
+    PREPARSER_5,
+    FUZZER_5,
+    BENCHMARKS_5,
+    SuiteRules {
+        order: MODE_FIRST,
+        extensions: JS,
+        ..MOZILLA
+    },
+    CCTEST_5,
+    UNITTESTS_5,
+    SuiteRules {
+        name: "inspector_protocol_parser_test",
+        shell: "inspector_protocol_parser_test",
+        ..UNITTESTS_5
+    },
+    PROMISES_5,
+    SIMDJS_5,
+    TEST262_5,
+    DEBUGGER_5,
+    INSPECTOR_5,
+    MKGROKDUMP_6,
+    SuiteRules {
+        extensions: JS,
+        order: ORDER,
+        source_flags: &[],
+        proposals: false,
+        test_dirs: SUITE.test_dirs,
+        ..WASM_SPEC_TESTS
+    },
+]);
 
-const SUITES_6: Suites = Suites::new(&suites(INTL_5, PREPARSER_5, INSPECTOR_6));
-const SUITES_5_4: Suites = Suites::new(&suites(INTL_5, PREPARSER_5, INSPECTOR_5));
-const SUITES_4: Suites = Suites::new(&suites(INTL_4, PREPARSER_4, INSPECTOR_5));
+const SUITES_6: Suites = Suites::with(&SUITES_5_4, &[INSPECTOR_6]);
+const SUITES_4: Suites = Suites::with(&SUITES_5_4, &[INTL_4, PREPARSER_4]);
 
 const WEBKIT_5: SuiteRules = SuiteRules {
     extensions: JS,
@@ -298,40 +291,45 @@ const INSPECTOR_5: SuiteRules = SuiteRules {
     ..INSPECTOR_6
 };
 
-const SUITES_3_14: Suites = Suites::new(&suites_3(SOURCE_FIRST));
-const SUITES_3_20: Suites = Suites::new(&suites_3(ORDER));
+const MJSUNIT_3: SuiteRules = SuiteRules {
+    directives: Directives {
+        env: false,
+        ..MJSUNIT.directives
+    },
+    harness_optional: false,
+    order: SOURCE_FIRST,
+    ..MJSUNIT_5
+};
 
-const fn suites_3(mjsunit: &'static [Part]) -> [SuiteRules; 5] {
-    [
-        SuiteRules {
-            directives: Directives {
-                env: false,
-                ..MJSUNIT.directives
-            },
-            harness_optional: false,
-            order: mjsunit,
-            ..MJSUNIT_5
+const SUITES_3_14: Suites = Suites::new(&[
+    MJSUNIT_3,
+    SuiteRules {
+        directives: MESSAGE.directives,
+        variants: SuiteVariants::All,
+        removed_flags: &[],
+        ..MESSAGE_5
+    },
+    SuiteRules {
+        shell: "preparser",
+        shell_flags: &[],
+        listing: Listing::Templates {
+            throws: "throws",
+            expectation: true,
+            files: true,
         },
-        SuiteRules {
-            directives: MESSAGE.directives,
-            variants: SuiteVariants::All,
-            removed_flags: &[],
-            ..MESSAGE_5
-        },
-        SuiteRules {
-            shell: "preparser",
-            shell_flags: &[],
-            listing: Listing::Templates {
-                throws: "throws",
-                expectation: true,
-                files: true,
-            },
-            ..PREPARSER_5
-        },
-        CCTEST_5,
-        WEBKIT_5,
-    ]
-}
+        ..PREPARSER_5
+    },
+    CCTEST_5,
+    WEBKIT_5,
+]);
+
+const SUITES_3_20: Suites = Suites::with(
+    &SUITES_3_14,
+    &[SuiteRules {
+        order: ORDER,
+        ..MJSUNIT_3
+    }],
+);
 
 const CONFIG_5_4: &[ConfigKey] = &[
     key("is_asan", "asan"),

@@ -57,13 +57,9 @@ pub fn function<'a>(text: &'a str, name: &str) -> Option<Vec<Token<'a>>> {
 
 /// Returns the tokens between `opening`, which ends with a bracket, and the bracket that closes it.
 pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &str) -> Option<&'t [Token<'a>]> {
-    let opening = bare_tokens(opening);
-    let start = tokens
-        .windows(opening.len())
-        .position(|window| window == opening)?
-        + opening.len();
+    let rest = after(tokens, opening)?;
     let mut depth = 1;
-    let end = tokens[start..].iter().position(|token| {
+    let end = rest.iter().position(|token| {
         match token {
             Token::Op("[" | "{" | "(") => depth += 1,
             Token::Op("]" | "}" | ")") => depth -= 1,
@@ -71,7 +67,16 @@ pub fn between<'t, 'a>(tokens: &'t [Token<'a>], opening: &str) -> Option<&'t [To
         }
         depth == 0
     })?;
-    Some(&tokens[start..start + end])
+    Some(&rest[..end])
+}
+
+/// Returns the tokens after the first occurrence of `code`.
+fn after<'t, 'a>(tokens: &'t [Token<'a>], code: &str) -> Option<&'t [Token<'a>]> {
+    let code = bare_tokens(code);
+    let start = tokens
+        .windows(code.len())
+        .position(|window| window == code)?;
+    Some(&tokens[start + code.len()..])
 }
 
 /// Finds each occurrence of a code snippet in which `_` matches any token. Returns the tokens that

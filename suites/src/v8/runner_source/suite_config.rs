@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flotilla_os::ReadRoot;
 
-use super::{between, tokens};
+use super::{after, between, tokens};
 use crate::syntax::python::token::{Token, bare_tokens};
 use crate::syntax::python::{Module, ModuleValue};
 
@@ -95,13 +95,7 @@ impl SuiteConfig {
 
 /// Reads `def NAME(self): return {"a", B}` or `return set(B)`, where the module assigns B.
 fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<String>> {
-    let head = format!("def {name}(self):");
-    let head = bare_tokens(&head);
-    let start = tokens
-        .windows(head.len())
-        .position(|window| window == head)?
-        + head.len();
-    let body = &tokens[start..];
+    let body = after(tokens, &format!("def {name}(self):"))?;
     let opening = ["return {", "return set("]
         .into_iter()
         .find(|opening| body.starts_with(&bare_tokens(opening)))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
 use flotilla_messages::{
-    Arg, Checks, Expectation, Judge, Outcome, System, TemplateRules, TestCase,
+    Arg, Checks, Expectation, Judge, LineRules, Outcome, System, TemplateRules, TestCase,
 };
 
 use super::V8Suite;
@@ -70,8 +70,21 @@ impl PreparedTest for V8Test {
         }
     }
 
+    /// Whether a predictable build runs an instance (V8's `PredictableFilterProc`). Tests that fail
+    /// on purpose are skipped, because they print no hash of their allocations.
     fn is_predictable(&self, context: &CaseContext<'_>) -> bool {
-        self.can_be_predictable(context)
+        let rules = self.suite.tree.dialect().predictable;
+        if rules == Predictable::All {
+            return true;
+        }
+        let expectation = self.expected(context, &self.flags(context));
+        let (judge, _) = self.judging(&context.name.name, context.reverse);
+        let negative = match judge {
+            Judge::Exception { negative, .. } | Judge::Phrases { negative, .. } => negative,
+            Judge::Template { fails, .. } => fails && rules == Predictable::PositiveOnD8,
+            _ => false,
+        };
+        !negative && !expectation.outcomes.contains(&Outcome::Fail)
     }
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
@@ -327,7 +340,7 @@ impl V8Test {
                 (judge, beside(".out"))
             }
             Judging::Lines { comments } => {
-                let judge = Judge::Lines {
+                let judge = Judge::Lines(LineRules {
                     comments,
                     // Only the webkit suite sets `comments`, and it always checks the exit code.
                     exit_code_counts: comments || dialect.lines_exit_code_counts,
@@ -336,7 +349,7 @@ impl V8Test {
                     blank_passes: comments && dialect.blank_webkit_passes,
                     skip_unknown_flags: dialect.lines_skip_unknown_flags,
                     every_block: dialect.lines_every_block,
-                };
+                });
                 (judge, beside("-expected.txt"))
             }
             Judging::Failed => {
@@ -384,24 +397,5 @@ fn template_rules(dialect: &Dialect) -> TemplateRules {
         ignored_prefixes: owned(templates.ignored_prefixes),
         addresses: templates.addresses,
         negative_numbers: templates.negative_numbers,
-    }
-}
-
-impl V8Test {
-    /// Whether a predictable build runs an instance (V8's `PredictableFilterProc`). Tests that fail
-    /// on purpose are skipped, because they print no hash of their allocations.
-    pub fn can_be_predictable(&self, context: &CaseContext<'_>) -> bool {
-        let rules = self.suite.tree.dialect().predictable;
-        if rules == Predictable::All {
-            return true;
-        }
-        let expectation = self.expected(context, &self.flags(context));
-        let (judge, _) = self.judging(&context.name.name, context.reverse);
-        let negative = match judge {
-            Judge::Exception { negative, .. } | Judge::Phrases { negative, .. } => negative,
-            Judge::Template { fails, .. } => fails && rules == Predictable::PositiveOnD8,
-            _ => false,
-        };
-        !negative && !expectation.outcomes.contains(&Outcome::Fail)
     }
 }

@@ -174,20 +174,10 @@ impl SuiteOpener<'_> {
             run,
             tree,
             rules,
-            opening:
-                OpenContext {
-                    dir,
-                    forced_variant,
-                    ..
-                },
+            opening,
         } = self;
+        let dir = &opening.dir;
         let root = run.root();
-        let mut shells: Vec<&String> = listed
-            .iter()
-            .filter_map(|test| test.shell.as_ref())
-            .collect();
-        shells.sort_unstable();
-        shells.dedup();
         let mut test_dirs: Vec<PathBuf> = rules
             .test_dirs
             .iter()
@@ -209,7 +199,7 @@ impl SuiteOpener<'_> {
                 .map(|test_dir| Place::new(root, test_dir))
                 .collect(),
             walk: walk_rules(rules, &config, tree.build.has(Property::NoI18n)),
-            programs: shells
+            programs: shells(&listed)
                 .into_iter()
                 .map(|shell| (shell.clone(), tree.program(shell)))
                 .collect(),
@@ -217,7 +207,7 @@ impl SuiteOpener<'_> {
             variants: variants(
                 rules,
                 config.additional_variants.unwrap_or_default(),
-                *forced_variant,
+                opening.forced_variant,
             ),
             before: args(rules.before),
             number_fuzzer_file: match run.options.v8.framework {
@@ -263,11 +253,7 @@ impl SuiteOpener<'_> {
         if self.run.build.dir.is_none() || self.run.options.lists {
             return Vec::new();
         }
-        let shells: BTreeSet<&String> = listed
-            .iter()
-            .filter_map(|test| test.shell.as_ref())
-            .collect();
-        let missing: Vec<Missing> = shells
+        let missing: Vec<Missing> = shells(listed)
             .into_iter()
             .filter_map(|shell| self.tree.missing(self.opening.name, shell))
             .collect();
@@ -278,6 +264,14 @@ impl SuiteOpener<'_> {
         });
         missing
     }
+}
+
+/// Returns the names of the programs that tests use instead of their suite's program.
+fn shells(listed: &[ListedTest]) -> BTreeSet<&String> {
+    listed
+        .iter()
+        .filter_map(|test| test.shell.as_ref())
+        .collect()
 }
 
 /// Loads the tables of flags and features from a suite's `testcfg.py`.

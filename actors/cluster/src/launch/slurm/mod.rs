@@ -199,7 +199,7 @@ impl Pilots {
             }
             self.change(|state| {
                 let ended = state.awaited.iter().filter_map(|&task| {
-                    Some((task, explained(states.termination_phrase(task)?, task, dir)))
+                    Some((task, describe_end(states.job_end(task)?, task, dir)))
                 });
                 state.ended.extend(ended);
             });
@@ -214,14 +214,32 @@ impl PilotsState {
     }
 }
 
-/// The phrase that describes a job that exited with an error.
-const FAILED: &str = "has failed";
+/// How a pilot's job ended. It is displayed as a phrase that follows "its job".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum JobEnd {
+    #[error("left the queue")]
+    Gone,
+    #[error("reached its time limit")]
+    TimeLimit,
+    #[error("was cancelled")]
+    Cancelled,
+    #[error("was preempted")]
+    Preempted,
+    #[error("ran out of memory")]
+    OutOfMemory,
+    #[error("lost its node")]
+    NodeLost,
+    #[error("failed")]
+    Failed,
+    #[error("ended")]
+    Completed,
+}
 
 /// Describes how a pilot's job ended, including the last lines of its log.
-fn explained(end: &str, number: u32, dir: &Path) -> String {
+fn describe_end(end: JobEnd, number: u32, dir: &Path) -> String {
     match flotilla_os::read(&dir.join(format!("{number}.log"))).map(|log| last_lines(&log)) {
         Ok(Some(message)) => format!("its job {end}: {message}"),
-        Err(_) if end == FAILED => {
+        Err(_) if end == JobEnd::Failed => {
             let dir = dir.ancestors().nth(2).unwrap_or(dir).display();
             format!(
                 "its job {end} without a log: do the nodes share {dir}? (launch.slurm.directory)"
@@ -284,25 +302,23 @@ impl TaskStates {
         Ok(())
     }
 
-    /// Returns how a task ended, if it has, as a phrase that follows "its job".
-    fn termination_phrase(&self, task: u32) -> Option<&'static str> {
+    /// Returns how a task ended, if it has.
+    fn job_end(&self, task: u32) -> Option<JobEnd> {
         let Some((state, reason)) = self.listed.get(&task) else {
             let is_gone = match self.last_seen.get(&task) {
                 Some(seen) => self.answers - seen >= MAX_ABSENCES,
                 None => self.answers >= MAX_FIRST_ABSENCES,
             };
-            return is_gone.then_some("has left the queue");
+            return is_gone.then_some(JobEnd::Gone);
         };
         Some(match (state.as_str(), reason.as_str()) {
-            ("TIMEOUT" | "DEADLINE", _) | ("COMPLETING", "TimeLimit") => {
-                "has reached its time limit"
-            }
-            ("CANCELLED", _) => "was cancelled",
-            ("PREEMPTED", _) => "was preempted",
-            ("OUT_OF_MEMORY", _) => "ran out of memory",
-            ("NODE_FAIL" | "BOOT_FAIL", _) => "has lost its node",
-            ("FAILED", _) => FAILED,
-            ("COMPLETED" | "COMPLETING", _) => "has ended",
+            ("TIMEOUT" | "DEADLINE", _) | ("COMPLETING", "TimeLimit") => JobEnd::TimeLimit,
+            ("CANCELLED", _) => JobEnd::Cancelled,
+            ("PREEMPTED", _) => JobEnd::Preempted,
+            ("OUT_OF_MEMORY", _) => JobEnd::OutOfMemory,
+            ("NODE_FAIL" | "BOOT_FAIL", _) => JobEnd::NodeLost,
+            ("FAILED", _) => JobEnd::Failed,
+            ("COMPLETED" | "COMPLETING", _) => JobEnd::Completed,
             _ => return None,
         })
     }
@@ -345,8 +361,8 @@ mod tests {
         states
             .note(said(lines, "error: cannot log this call"))
             .unwrap();
-        let ends = [1, 2, 3, 5].map(|task| states.termination_phrase(task));
-        assert_eq!(ends, [None, Some("has reached its time limit"), None, None]);
+        let ends = [1, 2, 3, 5].map(|task| states.job_end(task));
+        assert_eq!(ends, [None, Some(JobEnd::TimeLimit), None, None]);
         assert_eq!(states.pending(), Some((2, "Nodes are DOWN")));
     }
 
@@ -361,14 +377,14 @@ mod tests {
             let mut states = TaskStates::default();
             for _ in 1..MAX_FIRST_ABSENCES {
                 states.note(lacking()).unwrap();
-                assert_eq!(states.termination_phrase(1), None);
+                assert_eq!(states.job_end(1), None);
             }
             states.note(said("1 PENDING Priority", "")).unwrap();
             for _ in 0..MAX_ABSENCES {
-                assert_eq!(states.termination_phrase(1), None);
+                assert_eq!(states.job_end(1), None);
                 states.note(lacking()).unwrap();
             }
-            assert_eq!(states.termination_phrase(1), Some("has left the queue"));
+            assert_eq!(states.job_end(1), Some(JobEnd::Gone));
         }
     }
 
@@ -387,6 +403,6 @@ mod tests {
                     .is_err()
             );
         }
-        assert_eq!(states.termination_phrase(1), None);
+        assert_eq!(states.job_end(1), None);
     }
 }

@@ -1,5 +1,5 @@
 //! Follow-up runs once a test's outcome is known: smoke-testing its engine, comparing with the
-//! baseline, and collecting stacks in a debugger.
+//! baseline, and collecting stacks in a debugger. They have the same conditions as the first run.
 
 use std::error::Error;
 
@@ -21,18 +21,7 @@ const CRASH_SIGNALS: [&str; 7] = [
     "SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE", "SIGTRAP", "SIGABRT", "SIGSYS",
 ];
 
-/// Reruns an attempt's test under the same conditions as its first run.
-pub(super) struct Diagnoser<'r, 'a> {
-    attempt: &'r mut Attempt<'a>,
-    /// Whether the first run had a network namespace.
-    isolated: bool,
-}
-
-impl<'r, 'a> Diagnoser<'r, 'a> {
-    pub(super) fn new(attempt: &'r mut Attempt<'a>, isolated: bool) -> Self {
-        Self { attempt, isolated }
-    }
-
+impl<'a> Attempt<'a> {
     /// Runs any pending smoke tests of the test's engine, using the test's `launch` and `limits`.
     /// Returns false if one fails: the test's outcome is then meaningless, and the run stops.
     pub(super) fn confirm_engine(
@@ -41,10 +30,10 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
         launch: Launch<'_>,
         limits: Limits,
     ) -> bool {
-        let smoke_tests = &self.attempt.control.smoke_tests;
+        let smoke_tests = &self.control.smoke_tests;
         smoke_tests.confirm(case, |smoke_test: &TestCase| {
             let ran = self.run_smoke_test(smoke_test, launch, limits);
-            ran.map_err(|error| self.attempt.for_client(error.to_string()).into())
+            ran.map_err(|error| self.for_client(error.to_string()).into())
         })
     }
 
@@ -54,10 +43,9 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
         launch: Launch<'_>,
         limits: Limits,
     ) -> Result<Option<Output>, Box<dyn Error>> {
-        let attempt = &mut *self.attempt;
-        let setup = attempt.setup();
+        let setup = self.setup();
         let root = setup.launcher.root();
-        let compiled = attempt.scratch_dir.compile(smoke_test, root)?;
+        let compiled = self.scratch_dir.compile(smoke_test, root)?;
         let argv = smoke_test.argv(root, &setup.builtin, compiled.as_deref());
         let launch = Launch {
             argv: &argv,
@@ -69,22 +57,22 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
             ..limits
         };
         // With --no-capture, a smoke test's error would appear to come from the test.
-        attempt.worker.set_viewed(false);
-        let ran = attempt.run_process(smoke_test, None, launch, limits);
-        attempt.worker.set_viewed(true);
+        self.worker.set_viewed(false);
+        let ran = self.run_process(smoke_test, None, launch, limits);
+        self.worker.set_viewed(true);
         Ok(ran?.map(|(output, _)| output))
     }
 
     /// Runs a passing test on the baseline too, unless the baseline has already been shown to pass
     /// a test.
     pub(super) fn try_baseline(&mut self, case: &TestCase) {
-        let setup = self.attempt.setup();
-        let budget = &self.attempt.control.baseline_checks;
+        let setup = self.setup();
+        let budget = &self.control.baseline_checks;
         if let Some(baseline) = &setup.exec.baseline
             && let Some(baseline_check) =
                 baseline::try_on(baseline, budget, setup.launcher.root(), case, self)
         {
-            (self.attempt.on_baseline_check)(baseline_check);
+            (self.on_baseline_check)(baseline_check);
         }
     }
 
@@ -99,7 +87,7 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
     ) {
         let case = evidence.case;
         let mut can_be_tolerated = false;
-        if let Some(baseline) = &self.attempt.setup().exec.baseline {
+        if let Some(baseline) = &self.setup().exec.baseline {
             let mut run = evidence.complete(output.clone(), judgement.clone());
             let comparison = baseline::compare(baseline, evidence.root, case, &mut run, self);
             output.diagnosis_mut().baseline = comparison;
@@ -112,12 +100,12 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
             && !can_be_tolerated
             && flotilla_judge::is_unintended_signal(&case.judge, judgement.outcome)
             && can_debug(case, output)
-            && self.attempt.control.stacks.claim()
+            && self.control.stacks.claim()
         {
             stacks = self.debug_crash(case, output);
         }
         output.diagnosis_mut().stacks = stacks.map(|stacks| Stacks {
-            text: self.attempt.for_client(stacks.text),
+            text: self.for_client(stacks.text),
             ..stacks
         });
     }
@@ -132,54 +120,44 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
 
     fn rerun_in_debugger(&mut self, case: &TestCase, signal: &str) -> Result<Stacks, ScratchError> {
         let process = self.prepare_again(case)?;
-        let script = self.attempt.scratch_dir.slot_file("debugger")?;
-        Ok(self
-            .attempt
-            .collector(&process)
-            .rerun_crash(signal, &script))
+        let script = self.scratch_dir.slot_file("debugger")?;
+        Ok(self.collector(&process).rerun_crash(signal, &script))
     }
 
     /// Prepares another process for the test, first cleaning up what the previous one left behind,
     /// such as files and bound ports.
     fn prepare_again(&mut self, case: &TestCase) -> Result<TestLaunch<'a>, ScratchError> {
-        self.attempt.scratch_dir.clear();
-        self.attempt.scratch_dir.dir_for_test()?;
-        self.attempt.end_orphans();
-        self.attempt.prepare(case, self.isolated)
+        self.scratch_dir.clear();
+        self.scratch_dir.dir_for_test()?;
+        self.end_orphans();
+        self.prepare(case)
     }
 }
 
-impl Rerun for Diagnoser<'_, '_> {
+impl Rerun for Attempt<'_> {
     fn run(&mut self, case: &TestCase) -> Result<Option<JudgedRun>, Box<dyn Error>> {
-        if self.attempt.switch.is_raised() {
+        if self.switch.is_raised() {
             return Ok(None);
         }
-        let setup = self.attempt.setup();
+        let setup = self.setup();
         let expected = expected_output(case, setup.launcher.root(), setup.exec.writes_expected)?;
         let expected = expected.as_deref();
         let process = self.prepare_again(case)?;
-        let attempt = &*self.attempt;
         let mut worker = Worker::new()?.unviewed();
         let ran = until_judged(
             setup,
-            attempt.regexes,
+            self.regexes,
             case,
             expected,
-            attempt.limits(&process, case),
+            self.limits(&process, case),
             &mut |limits, long| {
-                worker.run(
-                    &setup.launcher,
-                    process.launch(),
-                    limits,
-                    long,
-                    attempt.switch,
-                )
+                worker.run(&setup.launcher, process.launch(), limits, long, self.switch)
             },
         );
         let evidence = RunEvidence {
             expected,
             compiled: process.compiled.as_deref(),
-            ..attempt.evidence(case)
+            ..self.evidence(case)
         };
         let ran = checked(&process, ran)?;
         Ok(ran.map(|(output, judgement)| evidence.complete(output, judgement)))
@@ -188,7 +166,7 @@ impl Rerun for Diagnoser<'_, '_> {
     fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
         // These stacks affect the verdict, so they bypass the budget: the verdict must not depend
         // on how many other tests crashed earlier.
-        if self.attempt.setup().exec.stacks == 0 || !can_debug(case, crash) {
+        if self.setup().exec.stacks == 0 || !can_debug(case, crash) {
             return None;
         }
         self.debug_crash(case, crash)

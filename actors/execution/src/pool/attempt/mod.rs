@@ -10,13 +10,11 @@ use flotilla_judge::RegexCache;
 use flotilla_messages::{Outcome, Service, SetupCommand, TestCase};
 use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker};
 
-use self::diagnosis::Diagnoser;
 use super::control::{Control, Setup};
 use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::scratch_dir::ScratchDir;
-use super::services::{self, ServiceContext};
 use crate::executor::{BaselineCheck, Failed, LeaseId, LeaseResult};
 
 /// The grace period between SIGTERM and SIGKILL for a setup command that times out.
@@ -31,6 +29,8 @@ const MAX_SENT_SUBTESTS: usize = 3 << 19;
 pub(super) struct Attempt<'a> {
     pub(super) control: &'a Control,
     pub(super) lease: LeaseId,
+    /// Whether the test's processes run in a private network namespace.
+    pub(super) isolated: bool,
     pub(super) switch: &'a StopSwitch,
     pub(super) worker: &'a mut Worker,
     pub(super) scratch_dir: &'a mut ScratchDir,
@@ -46,21 +46,14 @@ pub(super) struct Attempt<'a> {
 }
 
 impl<'a> Attempt<'a> {
-    /// Runs the test and judges it. `alone` is [`Lease::alone`](crate::executor::Lease::alone).
-    pub(super) fn run(mut self, case: TestCase, alone: bool) -> LeaseResult {
+    /// Runs the test and judges it.
+    pub(super) fn run(mut self, case: TestCase) -> LeaseResult {
         let setup = self.setup();
-        let needs_network = case
-            .process
-            .as_ref()
-            .is_some_and(|process| process.needs_network);
-        // A service would be unreachable from a private network namespace.
-        let shares_network = alone || needs_network || case.service.is_some();
-        let isolated = case.serial && setup.isolates_serial && !shares_network;
 
         // Tests from other runs on this machine may conflict with this one. The daemon coordinates
         // HEAVY tests and groups, and the lock keeps serial tests apart even without a daemon.
         let permits = setup.permits.as_ref();
-        let permit = permits.and_then(|permits| permits.claim(&case, isolated));
+        let permit = permits.and_then(|permits| permits.claim(&case, self.isolated));
         while let Some(permit) = &permit
             && !permit.wait(Permits::POLL_INTERVAL)
         {
@@ -68,7 +61,7 @@ impl<'a> Attempt<'a> {
                 return LeaseResult::Withdrawn;
             }
         }
-        if case.serial && !isolated {
+        if case.serial && !self.isolated {
             let Some(lock) = SerialLock::take(self.switch) else {
                 return LeaseResult::Withdrawn;
             };
@@ -92,7 +85,7 @@ impl<'a> Attempt<'a> {
         }
         let result = match case.service.clone() {
             Some(service) => self.run_with_service(case, &service),
-            None => self.run_prepared(case, isolated),
+            None => self.run_prepared(case),
         };
         if setup.client.is_some() && subtests_exceed_frame(&result) {
             return self
@@ -104,20 +97,13 @@ impl<'a> Attempt<'a> {
     /// Runs a test that needs a service. The result is only accepted if the service is still alive
     /// afterwards.
     fn run_with_service(&mut self, case: TestCase, service: &Service) -> LeaseResult {
-        let setup = self.setup();
         let services = &self.control.services;
-        let place = || ServiceContext {
-            launcher: setup.launcher.clone(),
-            builtin: setup.builtin.clone(),
-            marker: setup.run.value(services::LEASE),
-            scratch: setup.scratch.clone(),
-        };
-        let access = match services.access(service, place, self.switch) {
+        let access = match services.access(service, self.setup(), self.switch) {
             Some(Ok(access)) => access,
             Some(Err(error)) => return self.executor_error(error.to_string()),
             None => return LeaseResult::Withdrawn,
         };
-        let mut result = self.run_prepared(access.fill_case(&case), false);
+        let mut result = self.run_prepared(access.fill_case(&case));
         if let LeaseResult::Judged(judged) = &mut result {
             if let Err(error) = services.check(service) {
                 return self.executor_error(error.to_string());
@@ -130,19 +116,19 @@ impl<'a> Attempt<'a> {
     }
 
     /// Runs a test whose prerequisites are met, followed by a baseline check if one is due.
-    fn run_prepared(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
-        let mut result = self.run_warm_or_cold(case, isolated);
+    fn run_prepared(&mut self, case: TestCase) -> LeaseResult {
+        let mut result = self.run_warm_or_cold(case);
         if let LeaseResult::Judged(judged) = &mut result {
             self.attach_warm_warning(judged);
             if judged.run.judgement.outcome == Outcome::Pass {
-                Diagnoser::new(self, isolated).try_baseline(&judged.case);
+                self.try_baseline(&judged.case);
             }
         }
         result
     }
 
-    /// Runs the test in a new process, with a private network namespace if `isolated` is set.
-    fn run_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+    /// Runs the test in a new process.
+    fn run_cold(&mut self, case: TestCase) -> LeaseResult {
         let control = self.control;
         let setup = self.setup();
         let root = setup.launcher.root();
@@ -154,7 +140,7 @@ impl<'a> Attempt<'a> {
             Err(error) if error.is_shortage() => return self.executor_error(error.to_string()),
             Err(error) => (None, Some(self.for_client(error.to_string()))),
         };
-        let process = match self.prepare(&case, isolated) {
+        let process = match self.prepare(&case) {
             Ok(process) => process,
             Err(error) => {
                 let reason = format!("cannot assemble the test: {error}");
@@ -188,12 +174,11 @@ impl<'a> Attempt<'a> {
             compiled: process.compiled.as_deref(),
             ..self.evidence(&case)
         };
-        let mut diagnoser = Diagnoser::new(self, isolated);
-        if !diagnoser.confirm_engine(&case, process.launch(), limits) {
+        if !self.confirm_engine(&case, process.launch(), limits) {
             return LeaseResult::Withdrawn;
         }
         if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
-            diagnoser.explain_failure(
+            self.explain_failure(
                 &evidence,
                 &mut output,
                 &judgement,

@@ -25,12 +25,8 @@ const WHOLE_OUTPUT: usize = 16 << 20;
 type Ran = Option<(Output, Judgement)>;
 
 impl<'a> Attempt<'a> {
-    /// Prepares a process for a test, with a private network namespace if `isolated` is set.
-    pub(super) fn prepare(
-        &mut self,
-        case: &TestCase,
-        isolated: bool,
-    ) -> Result<TestLaunch<'a>, ScratchError> {
+    /// Prepares a process for a test.
+    pub(super) fn prepare(&mut self, case: &TestCase) -> Result<TestLaunch<'a>, ScratchError> {
         let setup = self.setup();
         let site = LaunchSite {
             launcher: &setup.launcher,
@@ -38,7 +34,7 @@ impl<'a> Attempt<'a> {
             lease: self.lease,
             marker: setup.run.value(self.lease),
             orphans: setup.orphans.as_ref(),
-            steps: Vec::from_iter(isolated.then_some(PrepareStep::OwnNetwork)),
+            steps: Vec::from_iter(self.isolated.then_some(PrepareStep::OwnNetwork)),
         };
         TestLaunch::of_case(site, case, self.scratch_dir)
     }

@@ -70,35 +70,30 @@ enum WarmResult {
 impl Attempt<'_> {
     /// Runs the test in a warm engine if it is eligible, and falls back to a cold run if that is
     /// inconclusive.
-    pub(super) fn run_warm_or_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+    pub(super) fn run_warm_or_cold(&mut self, case: TestCase) -> LeaseResult {
         let Some(warm) = self.warm_run(&case) else {
-            return self.run_cold(case, isolated);
+            return self.run_cold(case);
         };
         match self.try_warm(&case, warm) {
             None if self.switch.is_raised() => LeaseResult::Withdrawn,
-            None => self.run_cold(case, isolated),
+            None => self.run_cold(case),
             Some(WarmResult::Judged(run))
                 if case.expectation.allows(run.judgement.outcome) && !warm.checked =>
             {
                 LeaseResult::Judged(Box::new(Judged::new(case, run)))
             }
             Some(WarmResult::Judged(run) | WarmResult::Unexplained(run)) => {
-                self.compare_with_cold(case, isolated, run)
+                self.compare_with_cold(case, run)
             }
             Some(WarmResult::EngineFailed { run, tests }) => {
-                self.diagnose_engine_failure(case, isolated, run, &tests)
+                self.diagnose_engine_failure(case, run, &tests)
             }
         }
     }
 
     /// Reruns a test cold, and attaches its warm result as evidence if the two disagree.
-    fn compare_with_cold(
-        &mut self,
-        case: TestCase,
-        isolated: bool,
-        warm: JudgedRun,
-    ) -> LeaseResult {
-        let mut result = self.run_cold(case, isolated);
+    fn compare_with_cold(&mut self, case: TestCase, warm: JudgedRun) -> LeaseResult {
+        let mut result = self.run_cold(case);
         let LeaseResult::Judged(cold) = &mut result else {
             return result;
         };
@@ -129,11 +124,10 @@ impl Attempt<'_> {
     fn diagnose_engine_failure(
         &mut self,
         case: TestCase,
-        isolated: bool,
         warm: JudgedRun,
         tests: &str,
     ) -> LeaseResult {
-        let mut result = self.run_cold(case.clone(), isolated);
+        let mut result = self.run_cold(case.clone());
         if let LeaseResult::Judged(cold) = &mut result
             && cold.run.judgement.outcome == warm.judgement.outcome
             && cold.run.output.exit == warm.output.exit

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use flotilla_messages::Fingerprint;
 use serde::{Deserialize, Serialize};
 
-use super::files::{self, PUBLIC};
+use super::files;
 use super::{Home, HomeError};
 
 /// The entries of all machines, by key.
@@ -63,11 +63,7 @@ impl Home {
         let path = self.address_file();
         let by_text: BTreeMap<_, _> = book.iter().map(|(key, it)| (key.to_string(), it)).collect();
         let bytes = serde_json::to_vec_pretty(&by_text).map_err(io::Error::from);
-        files::replace(
-            &path,
-            &bytes.map_err(HomeError::io("write", &path))?,
-            PUBLIC,
-        )
+        files::replace(&path, &bytes.map_err(HomeError::io("write", &path))?)
     }
 
     /// Returns the `HOST[:PORT]` that the user passed to `peerd pair` for this key's machine.
@@ -83,7 +79,7 @@ impl Home {
     /// [`HomeError`] when that cannot be written.
     pub fn remember_host(&self, key: &Fingerprint, host: &str) -> Result<(), HomeError> {
         let _lock = self.lock()?;
-        files::replace(&self.host_file(key), format!("{host}\n").as_bytes(), PUBLIC)
+        files::replace(&self.host_file(key), format!("{host}\n").as_bytes())
     }
 
     fn address_file(&self) -> PathBuf {

@@ -50,9 +50,9 @@ pub fn belongs_to_us(meta: &fs::Metadata) -> bool {
     user.is_root() || meta.uid() == user.as_raw()
 }
 
-/// Writes a file, replacing the existing one if any.
-pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), HomeError> {
-    write(path, bytes, mode, |draft| draft.replace()).map_err(HomeError::io("write", path))?;
+/// Writes a [`PUBLIC`] file, replacing the existing one if any.
+pub fn replace(path: &Path, bytes: &[u8]) -> Result<(), HomeError> {
+    write(path, bytes, PUBLIC, |draft| draft.replace()).map_err(HomeError::io("write", path))?;
     sync_parent(path)
 }
 
@@ -196,7 +196,7 @@ mod tests {
         assert!(create(&path, b"first", 0o600).unwrap());
         assert!(!create(&path, b"second", 0o600).unwrap());
         assert_eq!(fs::read(&path).unwrap(), b"first");
-        replace(&path, b"third", 0o644).unwrap();
+        replace(&path, b"third").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"third");
         assert_eq!(names(dir.path()).unwrap(), ["file"], "nothing else is left");
     }
@@ -207,7 +207,7 @@ mod tests {
         let path = dir.path().join("directory");
         fs::create_dir_all(path.join("full")).unwrap();
         assert!(matches!(
-            replace(&path, b"x", 0o644),
+            replace(&path, b"x"),
             Err(HomeError::Io { doing: "write", .. })
         ));
         assert_eq!(names(dir.path()).unwrap(), ["directory"]);

@@ -157,16 +157,8 @@ impl Home {
 
     fn write_public_key(&self, identity: &Identity) -> Result<(), HomeError> {
         let name = identity.fingerprint();
-        files::replace(
-            &self.fingerprint_file(),
-            format!("{name}\n").as_bytes(),
-            PUBLIC,
-        )?;
-        files::replace(
-            &self.trusted_file(&name),
-            public_pem(&identity.public_key()).as_bytes(),
-            PUBLIC,
-        )
+        files::replace(&self.fingerprint_file(), format!("{name}\n").as_bytes())?;
+        self.store(&TrustRecord::Approval(identity.public_key()))
     }
 
     /// Removes the public half of a key whose private half was deleted. Under a new identity, that
@@ -263,7 +255,7 @@ impl Home {
             .map_or(0, |since| since.as_millis());
         let now = u64::try_from(now).unwrap_or(u64::MAX);
         let boot = last.map_or(now, |last: u64| now.max(last.saturating_add(1)));
-        files::replace(&path, format!("{boot}\n").as_bytes(), PUBLIC)?;
+        files::replace(&path, format!("{boot}\n").as_bytes())?;
         Ok(boot)
     }
 
@@ -331,24 +323,17 @@ impl Home {
             TrustRecord::Approval(key) => files::replace(
                 &self.trusted_file(&Fingerprint::from_key(key)),
                 public_pem(key).as_bytes(),
-                PUBLIC,
             ),
             TrustRecord::NoApproval(key) => files::remove(&self.trusted_file(key)),
             TrustRecord::Bar(name) => {
                 // A key can be barred without ever having been approved.
                 let pem = named_key(&self.trusted_file(name), *name).map(|key| public_pem(&key));
-                files::replace(
-                    &self.barred_file(name),
-                    pem.unwrap_or_default().as_bytes(),
-                    PUBLIC,
-                )
+                files::replace(&self.barred_file(name), pem.unwrap_or_default().as_bytes())
             }
             TrustRecord::NoBar(name) => files::remove(&self.barred_file(name)),
-            TrustRecord::Statement(statement) => files::replace(
-                &self.statement_file(&statement.issuer()),
-                statement.bytes(),
-                PUBLIC,
-            ),
+            TrustRecord::Statement(statement) => {
+                files::replace(&self.statement_file(&statement.issuer()), statement.bytes())
+            }
             TrustRecord::NoStatement(issuer) => files::remove(&self.statement_file(issuer)),
         }
     }

@@ -222,7 +222,7 @@ impl Claim {
         let text = toml::to_string(ports)
             .map_err(io::Error::other)
             .map_err(HomeError::io("write", &self.ports_file))?;
-        files::replace(&self.ports_file, text.as_bytes(), PUBLIC)
+        files::replace(&self.ports_file, text.as_bytes())
     }
 }
 

@@ -99,7 +99,7 @@ struct World {
 impl World {
     fn new(machines: Vec<Machine>, length: fn(u64) -> Duration) -> Self {
         Self {
-            core: SchedulerCore::default(),
+            core: SchedulerCore::new(SchedulerOptions::default()),
             begun: Instant::now(),
             now: Duration::ZERO,
             events: BinaryHeap::new(),

@@ -83,7 +83,7 @@ impl History {
         };
         let tests = (0..dice.usize(200..700)).map(|_| (nature(dice), dice.u64(20..200)));
         let mut history = Self {
-            core: SchedulerCore::default(),
+            core: SchedulerCore::new(SchedulerOptions::default()),
             begun: Instant::now(),
             millis: 0,
             agenda: BinaryHeap::new(),

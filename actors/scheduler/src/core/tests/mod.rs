@@ -21,7 +21,7 @@ use std::ops::Deref;
 
 use flotilla_execution::executor::{Death, Failed, Judged, Lease};
 use flotilla_messages::{
-    Entry, Judgement, Outcome, Output, Place, Placement, StopReason, TestGroup,
+    CaseId, Entry, Judgement, Outcome, Output, Place, Placement, StopReason, TestGroup,
 };
 
 use super::*;

@@ -739,7 +739,7 @@ fn a_million_tests_go_through_one_by_one() {
 }
 
 fn go_through_one_by_one(thousands: u64) {
-    let mut core = SchedulerCore::default();
+    let mut core = SchedulerCore::new(SchedulerOptions::default());
     let mut effects = Vec::new();
     for batch in 0..thousands {
         let entries = plain(batch * 1000..(batch + 1) * 1000);

@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use flotilla_judge::{UnexpectedSubtest, hunks, is_about_stderr};
-use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::name::typed;
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
@@ -15,7 +14,7 @@ use flotilla_messages::{
 use super::printed::{Printed, relative};
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{heading, joined};
-use crate::results::failure::{self, MAX_SUBTESTS, without_uncaught};
+use crate::results::failure::{self, MAX_SUBTESTS, style_in_diff, without_uncaught};
 use crate::text::format::{clause, command_line, counted, cut, sentence, shortened};
 use crate::text::stream::{Console, Style};
 
@@ -353,11 +352,7 @@ fn notes(attempt: &TestReport) -> Vec<String> {
     );
     if let Some(peer) = attempt.place.peer() {
         notes.push(format!("Ran on {peer}."));
-        if let Some(error) = attempt.output.as_ref().and_then(denial) {
-            notes.push(format!(
-                "Failed with {error}: {PEERS_CONFINE}. Use --no-network to run it locally."
-            ));
-        }
+        notes.extend(failure::denial_note(attempt));
     }
     notes
 }
@@ -557,14 +552,6 @@ impl Lines<'_> {
             );
             self.add(QUOTED, Style::Faint, &note);
         }
-    }
-}
-
-fn style_in_diff(line: &str) -> Style {
-    match line.get(..1) {
-        Some("-") => Style::Bad,
-        Some("+") => Style::Good,
-        _ => Style::Plain,
     }
 }
 

@@ -17,7 +17,6 @@ use std::hash::BuildHasher;
 use std::slice;
 use std::time::Duration;
 
-use flotilla_messages::confinement::denial;
 use flotilla_messages::{Event, EventKind, RunStatus, RunningTest, TestReport};
 
 use self::block::Block;
@@ -107,7 +106,7 @@ impl Blocks {
         for attempt in report.failed_attempts() {
             // A failure caused by a peer's sandbox is reported in a notice instead.
             let is_refuted = report.refuted.as_deref() == Some(attempt);
-            if is_refuted && attempt.output.as_ref().and_then(denial).is_some() {
+            if is_refuted && failure::denial_note(attempt).is_some() {
                 continue;
             }
             if causes.insert(failure::cause(attempt)) {

@@ -36,8 +36,7 @@ impl Bar {
     pub fn new(console: Console, blocks: Blocks) -> Self {
         Self {
             shown: terminal::in_foreground,
-            size: terminal::size,
-            ..Self::with_size(console, blocks, || (80, 24))
+            ..Self::with_size(console, blocks, terminal::size)
         }
     }
 
@@ -116,9 +115,7 @@ impl Reporter for Bar {
             sending: self.sending.line(),
             latest_failure: self.latest_failure.as_deref(),
         };
-        let lines = bar_lines(&state, (self.size)(), |style, text| {
-            self.console.styled(style, text)
-        });
+        let lines = bar_lines(&state, (self.size)(), &self.console);
         let drawn = self.frame.draw(lines);
         self.console.write_after(&drawn, b"");
     }
@@ -147,18 +144,18 @@ pub struct BarState<'a> {
 }
 
 /// Returns the lines for a terminal of the given size: the counts, then the longest-running tests.
-/// Each line is shorter than the width. `styled` applies colours.
+/// Each line is shorter than the width. `console` only applies colours.
 fn bar_lines(
     state: &BarState<'_>,
     (columns, rows): (usize, usize),
-    styled: impl Fn(Style, &str) -> String,
+    console: &Console,
 ) -> Vec<String> {
     // Avoid the last column: terminals disagree on where the cursor ends up after it.
     let room = columns.saturating_sub(1).max(1);
     let RunStatus {
         elapsed, running, ..
     } = state.status;
-    let mut lines = vec![counts(state, room, &styled)];
+    let mut lines = vec![counts(state, room, console)];
     let most = (rows / ROWS_PER_TEST).max(1);
     lines.extend(
         running
@@ -170,7 +167,7 @@ fn bar_lines(
         && rows > ROWS_PER_TEST
     {
         let failure = printable(failure.as_bytes(), false);
-        lines.push(styled(Style::Bad, &shortened(&failure, room)));
+        lines.push(console.styled(Style::Bad, &shortened(&failure, room)));
     }
     // A peer chooses its own name, so sanitise it.
     let sending = state
@@ -183,7 +180,7 @@ fn bar_lines(
 
 /// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, omitting the parts that do
 /// not fit.
-fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> String) -> String {
+fn counts(state: &BarState<'_>, room: usize, console: &Console) -> String {
     let RunStatus {
         elapsed,
         stats,
@@ -209,7 +206,7 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> Str
         let bar = format!("{}{tip}", "=".repeat(full));
         line = format!(
             "{clock} [{}] {numbers}",
-            styled(Style::Place, &format!("{bar:whole$}"))
+            console.styled(Style::Place, &format!("{bar:whole$}"))
         );
         width += whole + "[] ".len();
     }
@@ -234,7 +231,7 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> Str
             continue;
         };
         width += ", ".len() + part.len();
-        line = format!("{line}, {}", styled(style, &part));
+        line = format!("{line}, {}", console.styled(style, &part));
     }
     line
 }
@@ -414,7 +411,7 @@ mod tests {
                 latest_failure: Some("FAIL own/parser/unterminated-string (default)"),
             },
             size,
-            |_, text| text.to_owned(),
+            &Console::monochrome(),
         );
         lines.join("\n")
     }
@@ -459,7 +456,7 @@ mod tests {
                 latest_failure: None,
             },
             (80, 24),
-            |_, text| text.into(),
+            &Console::monochrome(),
         );
         assert_snapshot!(lines.join("\n"));
     }

@@ -8,7 +8,9 @@
 
 use std::time::Duration;
 
-use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, TestReport};
+use flotilla_messages::{
+    Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, Shortcut, TestReport,
+};
 
 use super::message;
 use crate::console::styles::{self, Sending};
@@ -73,9 +75,9 @@ impl Compact {
         }
     }
 
-    fn print(&mut self, bytes: &[u8]) {
+    fn print(&mut self, text: &str) {
         let clear = self.clear();
-        self.console.write_after(&clear, bytes);
+        self.console.write_after(&clear, text.as_bytes());
     }
 }
 
@@ -83,7 +85,7 @@ impl Reporter for Compact {
     fn event(&mut self, event: &Event) {
         self.sending.note(&event.kind);
         if let Some(text) = message(event) {
-            self.print(format!("{text}\n").as_bytes());
+            self.print(&format!("{text}\n"));
         }
         match &event.kind {
             EventKind::Finished(report) => {
@@ -109,7 +111,7 @@ impl Reporter for Compact {
                 }
             }
             // Clear the status line, since the user's shell is about to print its prompt there.
-            EventKind::Pausing => self.print(b""),
+            EventKind::Pausing => self.print(""),
             _ => {}
         }
     }
@@ -119,7 +121,7 @@ impl Reporter for Compact {
 pub struct Dots {
     console: Console,
     context: Context,
-    failures: Vec<u8>,
+    failures: String,
 }
 
 impl Dots {
@@ -128,7 +130,7 @@ impl Dots {
         Self {
             console,
             context,
-            failures: Vec::new(),
+            failures: String::new(),
         }
     }
 }
@@ -154,12 +156,11 @@ impl Reporter for Dots {
                     ""
                 };
                 self.console.write(format!("{line_end}{mark}").as_bytes());
-                self.failures
-                    .extend(failure::blocks(report, &self.context, &self.console));
+                self.failures += &failure::blocks(report, &self.context, &self.console);
             }
             EventKind::RunFinished(_) => {
                 self.console.line("");
-                self.console.write(&self.failures);
+                self.console.write(self.failures.as_bytes());
             }
             _ => {}
         }
@@ -179,7 +180,7 @@ pub struct Verbose {
     quiet: bool,
     /// When the last line was written, relative to the start of the run.
     last: Duration,
-    failures: Vec<u8>,
+    failures: String,
 }
 
 impl Verbose {
@@ -191,7 +192,7 @@ impl Verbose {
             context,
             quiet,
             last: Duration::ZERO,
-            failures: Vec::new(),
+            failures: String::new(),
         }
     }
 
@@ -208,8 +209,7 @@ impl Reporter for Verbose {
         }
         match &event.kind {
             EventKind::Finished(report) => {
-                self.failures
-                    .extend(failure::blocks(report, &self.context, &self.console));
+                self.failures += &failure::blocks(report, &self.context, &self.console);
                 if !self.quiet {
                     self.line(&verbose_line(report), event.elapsed);
                 }
@@ -225,7 +225,7 @@ impl Reporter for Verbose {
             }
             EventKind::RunFinished(_) => {
                 self.line("", event.elapsed);
-                self.console.write(&self.failures);
+                self.console.write(self.failures.as_bytes());
             }
             _ => {}
         }
@@ -269,10 +269,7 @@ fn verbose_line(report: &TestReport) -> String {
     let reason = clause(": ", report.skip_reason(), "");
     let left = clause("; left behind: ", report.leftovers(), "");
     let changed = clause("; ", report.changed_note(), "");
-    let shortcut = report
-        .shortcut()
-        .map(|it| format!("; {}", it.as_str()))
-        .unwrap_or_default();
+    let shortcut = clause("; ", report.shortcut().map(Shortcut::as_str), "");
     let path = report.name.path();
     let name = on_one_line(&path);
     let variant = report.name.variant_and_detail();
@@ -310,7 +307,7 @@ impl Reporter for Stream {
                 .line(&format!("{verdict}: {}", on_one_line(&report.name.path())));
             if let Some(context) = &self.context {
                 let block = failure::block(report, context, &self.console);
-                self.console.write(&block);
+                self.console.write(block.as_bytes());
             }
         }
     }

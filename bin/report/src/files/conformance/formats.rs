@@ -132,7 +132,7 @@ impl ScoreCard<'_> {
             "areas": BTreeMap::from_iter(directories(self.scores, TABLE_DEPTH)),
         });
         if self.scores.scoring == Scoring::ByFeature {
-            document["editions"] = json!(BTreeMap::from_iter(editions(self.scores)));
+            document["editions"] = json!(BTreeMap::from_iter(self.scores.editions()));
             document["features"] = json!(self.scores.features());
         }
         if self.scores.scoring == Scoring::BySubtest {
@@ -146,7 +146,7 @@ impl ScoreCard<'_> {
         let tree = Vec::from_iter(self.scores.directories(PAGE_DEPTH));
         let lists = [
             ("Features", features(self.scores), FEATURE_RULE),
-            ("Editions", editions(self.scores), ""),
+            ("Editions", self.scores.editions(), ""),
             (
                 "Other scopes",
                 self.scores.other_scopes(),
@@ -222,7 +222,7 @@ pub fn overview(scores: &Scores, console: &Console) -> String {
     for (name, _) in &mut others {
         name.push_str(" (unscored)");
     }
-    let tables = [areas, editions(scores), others];
+    let tables = [areas, scores.editions(), others];
     let names = tables.iter().flatten().map(|(name, _)| name.len());
     let width = names.max().unwrap_or_default().min(NAME);
     let digits = scores.total().tests.to_string().len();
@@ -264,15 +264,6 @@ pub fn directories(scores: &Scores, depth: usize) -> Rows {
         .collect()
 }
 
-/// Returns the rows of the editions.
-pub fn editions(scores: &Scores) -> Rows {
-    scores
-        .editions()
-        .into_iter()
-        .map(|(edition, score)| (edition.to_string(), score))
-        .collect()
-}
-
 /// Returns the rows of the features. An engine that lacks a feature still passes its negative
 /// tests, so such scores are flagged.
 pub fn features(scores: &Scores) -> Rows {
@@ -301,7 +292,7 @@ fn tables(scores: &Scores) -> Vec<String> {
         Scoring::BySubtest => "directory",
     };
     let others = [
-        ("edition", editions(scores)),
+        ("edition", scores.editions()),
         ("not in the score", scores.other_scopes()),
     ];
     let mut tables = vec![table(title, &rows)];

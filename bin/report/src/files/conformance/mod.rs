@@ -14,7 +14,7 @@ use std::time::SystemTime;
 use flotilla_messages::{Cases, Event, EventKind, Reporter, RunEnd};
 use flotilla_suites::{TEST262, WPT};
 use formats::ScoreCard;
-pub use formats::{directories, editions, features};
+pub use formats::{directories, features};
 pub use scores::{Score, Scorer, Scores};
 
 use crate::files::ReportFile;

@@ -169,16 +169,17 @@ impl Scores {
         scores
     }
 
-    /// Returns the scores of the editions.
-    pub fn editions(&self) -> BTreeMap<Edition, Score> {
-        let mut scores: BTreeMap<Edition, Score> = BTreeMap::new();
+    /// Returns the name and the score of each edition, in order.
+    pub fn editions(&self) -> Vec<(String, Score)> {
         if self.scoring != Scoring::ByFeature {
-            return scores;
+            return Vec::new();
         }
+        let mut scores: BTreeMap<Edition, Score> = BTreeMap::new();
         for file in self.files.values() {
             scores.entry(file.edition).or_default().add(file);
         }
-        scores
+        let named = |(edition, score): (Edition, Score)| (edition.to_string(), score);
+        scores.into_iter().map(named).collect()
     }
 
     /// Returns the score of each feature. A file is excluded from a feature if it also needs

@@ -11,7 +11,6 @@ use flotilla_messages::{
 
 use super::test::LabelsForm;
 use super::{StopForm, TestForm, TestKey, Word, bounded, each, nanos, os_string, text_of};
-use crate::Rerun;
 
 /// The name of the format. Pre-release builds wrote logs without it, and also numbered their
 /// versions from 1.0.
@@ -239,16 +238,6 @@ same_fields!(
         fail,
         may_crash,
         either
-    }
-);
-same_fields!(
-    Rerun,
-    RerunForm {
-        command,
-        unlimited,
-        is_exact,
-        limit,
-        page
     }
 );
 

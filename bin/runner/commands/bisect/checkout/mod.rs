@@ -140,7 +140,7 @@ impl Checkout {
         let paths = pinned.paths();
         let members = self.repository.with_submodules()?;
         for path in &paths {
-            if let Some(top) = path.ancestors().find(|dir| dir.join(".git").exists())
+            if let Some(top) = flotilla_os::repository_of(path)
                 && !self.repository.top.starts_with(top)
                 && !members.iter().any(|member| member.top == top)
                 && !self.others.iter().any(|(other, _)| other.top == top)
@@ -250,7 +250,7 @@ impl Checkout {
         let has_moved = self.repository.commit("HEAD")?.as_ref() != Some(&self.start);
         let missing = self.switch(&self.start.clone())?;
         if let Some(submodule) = missing.first() {
-            return Err(BisectError::Submodule(submodule.to_string()));
+            return Err(BisectError::Submodule(submodule.message.clone()));
         }
         self.put_back_untracked()?;
         for member in self.repository.with_submodules()? {

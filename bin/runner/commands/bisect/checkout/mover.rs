@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{fmt, fs};
 
 use super::super::error::BisectError;
 use super::super::git::{Entries, Entry, Repository};
@@ -17,38 +17,13 @@ use super::substitute::{SubmoduleConfig, is_substitute};
 pub struct MissingSubmodule {
     /// The absolute path of the submodule.
     pub path: PathBuf,
-    /// The submodule's path, for display.
-    shown: PathBuf,
-    cause: Cause,
-}
-
-#[derive(Debug)]
-enum Cause {
-    /// The submodule's repository lacks the commit with this id.
-    NoCommit(String),
-    /// The submodule with this name has no repository.
-    NoRepository(String),
-}
-
-impl fmt::Display for MissingSubmodule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let path = self.shown.display();
-        match &self.cause {
-            Cause::NoCommit(id) => write!(
-                f,
-                "the submodule {path} lacks its commit {id}; fetch it, or let the build run 'git submodule update'"
-            ),
-            Cause::NoRepository(name) => write!(
-                f,
-                "the submodule {path} was never cloned; let the build run 'git submodule update --init', or skip \
-                 it: 'git config submodule.{name}.update none'"
-            ),
-        }
-    }
+    /// Why it cannot be checked out, and what to do about it.
+    pub message: String,
 }
 
 /// Moves working trees between commits. Never deletes or overwrites the user's untracked files, but
 /// discards changes to tracked files.
+#[derive(Default)]
 pub struct Mover {
     /// The root of the outermost repository.
     top: PathBuf,
@@ -69,9 +44,7 @@ impl Mover {
         Self {
             top,
             here,
-            absent: HashSet::new(),
-            originals: HashMap::new(),
-            missing: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -118,7 +91,12 @@ impl Mover {
             let declared = SubmoduleConfig::find(parent, commit, path);
             submodule = declared.create_substitute(parent, path, id)?;
             if submodule.is_none() && declared.is_wanted {
-                self.note_missing(place, Cause::NoRepository(declared.name));
+                let problem = format!(
+                    "was never cloned; let the build run 'git submodule update --init', or skip \
+                     it: 'git config submodule.{}.update none'",
+                    declared.name
+                );
+                self.note_missing(place, &problem);
             }
         }
         let Some(submodule) = submodule else {
@@ -129,15 +107,19 @@ impl Mover {
             if is_substitute(&submodule.top) {
                 shelf::remove(&submodule.top)?;
             }
-            self.note_missing(submodule.top, Cause::NoCommit(id.to_owned()));
+            let problem = format!(
+                "lacks its commit {id}; fetch it, or let the build run 'git submodule update'"
+            );
+            self.note_missing(submodule.top, &problem);
             return Ok(());
         }
         self.check_out(&submodule, id)
     }
 
-    fn note_missing(&mut self, path: PathBuf, cause: Cause) {
-        let shown = path.strip_prefix(&self.top).unwrap_or(&path).to_owned();
-        self.missing.push(MissingSubmodule { path, shown, cause });
+    fn note_missing(&mut self, path: PathBuf, problem: &str) {
+        let shown = path.strip_prefix(&self.top).unwrap_or(&path);
+        let message = format!("the submodule {} {problem}", shown.display());
+        self.missing.push(MissingSubmodule { path, message });
     }
 
     /// Replaces the pinned files, including those in submodules, with their versions from `commit`,

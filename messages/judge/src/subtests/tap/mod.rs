@@ -47,7 +47,7 @@ type TapError = (SubtestStatus, String);
 fn unclosed_yaml() -> TapError {
     (
         SubtestStatus::Error,
-        "a YAML block has no `...` at its end".into(),
+        "a YAML block is missing its closing `...`".into(),
     )
 }
 
@@ -82,10 +82,10 @@ impl Document {
     fn check_plan(&self) -> Result<(), TapError> {
         let count = self.numbers.len();
         let why = match self.plan {
-            None => "the TAP has no plan".into(),
+            None => "the TAP output has no plan".into(),
             Some(plan) if self.numbers.iter().copied().eq(1..=plan) => return Ok(()),
             Some(plan) => {
-                format!("the plan is 1..{plan}, but the {count} test points are not these")
+                format!("the plan is 1..{plan}, but the {count} test points do not match it")
             }
         };
         Err((SubtestStatus::Incomplete, why))
@@ -136,7 +136,7 @@ impl TapReader {
             None if FAILURE.is_match(text) => Err((
                 SubtestStatus::Error,
                 format!(
-                    "this is not indented by a multiple of {INDENT} spaces: {}",
+                    "line is not indented by a multiple of {INDENT} spaces: {}",
                     text.trim()
                 ),
             )),
@@ -176,7 +176,7 @@ impl TapReader {
             let document = self.document(depth, records);
             document.is_closed = !document.numbers.is_empty();
             if document.plan.replace(count).is_some() {
-                return Err((SubtestStatus::Error, "the TAP has two plans".into()));
+                return Err((SubtestStatus::Error, "the TAP output has two plans".into()));
             }
             // An empty plan without a reason is more likely an accident, so only treat it as a skip
             // if it gives a reason.
@@ -204,7 +204,7 @@ impl TapReader {
         if !numbers.insert(number) {
             return Err((
                 SubtestStatus::Error,
-                format!("the TAP has two test points {number}"),
+                format!("test point {number} appears twice"),
             ));
         }
         let name = match part("name") {

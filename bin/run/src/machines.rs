@@ -1,0 +1,41 @@
+//! The types with which a run asks about other machines. They are the same on every platform.
+
+use std::path::Path;
+
+use flotilla_suites::Products;
+
+use crate::request::Request;
+
+/// The parts of a run that are needed to find peers.
+pub struct NetworkNeeds<'a> {
+    /// What to run.
+    pub request: &'a Request,
+    /// The builds under test, with their tests.
+    pub tree: &'a Products,
+    /// The number of tests that run concurrently on this machine.
+    pub slots: usize,
+    /// The path of this program.
+    pub program: &'a Path,
+}
+
+/// The results of checking the machines in a request.
+#[derive(Debug)]
+pub struct MachineReport {
+    /// One row for each executor, this machine first.
+    pub rows: Vec<ExecutorRow>,
+    /// Whether a machine that the run would try to use is unusable.
+    pub has_unusable: bool,
+}
+
+/// The status of one executor.
+#[derive(Debug)]
+pub struct ExecutorRow {
+    /// The name of the executor in a run.
+    pub name: String,
+    /// How it is reached, such as `ssh`.
+    pub by: &'static str,
+    /// Whether a run would use it.
+    pub is_used: bool,
+    /// The executor's description of itself, or the reason why it is not used.
+    pub details: String,
+}
