@@ -316,6 +316,10 @@ fn compare(
         // `(x64)` is a string, not a tuple, so `arch in (x64)` is a substring search. V8's files
         // contain such conditions.
         (ConditionValue::Text(part), ConditionValue::Text(text)) => Ok(text.contains(part)),
+        (_, ConditionValue::Text(_)) => Err(Stop::at(
+            at,
+            format!("'in' cannot search a string for {}", left.describe()),
+        )),
         _ => Err(Stop::at(
             at,
             format!(
@@ -471,6 +475,7 @@ mod tests {
                 8,
                 "'in' expects a string or a list on its right, found True",
             ),
+            ("lite in arch", 8, "'in' cannot search a string for True"),
             (
                 "f(x)",
                 0,

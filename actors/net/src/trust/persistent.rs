@@ -117,10 +117,7 @@ impl PersistentTrust {
                     continue;
                 }
             };
-            match self.store(record) {
-                Ok(published) => handled.published = published.or(handled.published),
-                Err(error) => handled.unsaved = Some(error),
-            }
+            self.store(record, &mut handled);
         }
         handled
     }
@@ -130,43 +127,28 @@ impl PersistentTrust {
         !self.unsaved.is_empty()
     }
 
-    /// Retries the records that could not be written. Returns this machine's statement if it
-    /// reached the disk only now.
-    ///
-    /// # Errors
-    /// The error of the first record that could not be written; the records before it are on disk.
-    pub fn save(&mut self) -> Result<Option<SignedStatement>, HomeError> {
-        let mut published = None;
-        while let Some(record) = self.unsaved.first() {
-            self.home.store(record)?;
-            let record = self.unsaved.remove(0);
-            published = self.stored(&record).or(published);
+    /// Retries the records that could not be written. The result has this machine's statement if it
+    /// reached the disk only now, even if another record still cannot be written.
+    pub fn save(&mut self) -> Handled {
+        let mut handled = Handled::default();
+        for record in std::mem::take(&mut self.unsaved) {
+            self.store(record, &mut handled);
         }
-        Ok(published)
+        handled
     }
 
-    fn store(&mut self, record: TrustRecord) -> Result<Option<SignedStatement>, HomeError> {
+    /// Writes a record, or keeps it for [`Self::save`]. This machine's statement only counts as
+    /// published once it is on disk.
+    fn store(&mut self, record: TrustRecord, handled: &mut Handled) {
         self.unsaved.retain(|older| file(older) != file(&record));
-        match self.home.store(&record) {
-            Ok(()) => Ok(self.stored(&record)),
-            Err(error) => {
-                self.unsaved.push(record);
-                Err(error)
-            }
-        }
-    }
-
-    /// Called once a record is on disk. If it is this machine's statement, marks it as published
-    /// and returns it.
-    fn stored(&mut self, record: &TrustRecord) -> Option<SignedStatement> {
-        match record {
-            TrustRecord::Statement(statement)
-                if statement.issuer() == self.identity.fingerprint() =>
-            {
-                self.published = Some(statement.clone());
-                self.published.clone()
-            }
-            _ => None,
+        if let Err(error) = self.home.store(&record) {
+            self.unsaved.push(record);
+            handled.unsaved = Some(error);
+        } else if let TrustRecord::Statement(statement) = record
+            && statement.issuer() == self.identity.fingerprint()
+        {
+            self.published = Some(statement.clone());
+            handled.published = Some(statement);
         }
     }
 }
@@ -233,16 +215,16 @@ mod tests {
             trust.core().trusts(&Fingerprint::from_key(&key(1))),
             "and holds"
         );
-        assert!(trust.save().is_err() && trust.has_unsaved());
+        assert!(trust.save().unsaved.is_some() && trust.has_unsaved());
         assert!(open(&home).published().is_none());
         fs::remove_dir(&file).unwrap();
-        let saved = trust.save().unwrap().unwrap();
+        let saved = trust.save().published.unwrap();
         assert_eq!(
             saved.content().approvals,
             [Fingerprint::from_key(&key(1))],
             "the newest one alone"
         );
-        assert!(!trust.has_unsaved() && trust.save().unwrap().is_none());
+        assert!(!trust.has_unsaved() && trust.save().published.is_none());
         for trust in [&trust, &open(&home)] {
             assert_eq!(
                 trust.published().map(SignedStatement::bytes),
@@ -250,6 +232,21 @@ mod tests {
             );
         }
         assert_eq!(fs::read(&file).unwrap(), saved.bytes());
+    }
+
+    #[test]
+    fn a_statement_is_published_even_if_another_record_still_cannot_be_saved() {
+        let (_dir, home, mut trust) = new();
+        let own = trust.identity().fingerprint();
+        let statement = home.path().join("trusted").join(format!("{own}.statement"));
+        fs::create_dir(&statement).unwrap();
+        fs::create_dir(home.trusted_file(&Fingerprint::from_key(&key(1)))).unwrap();
+        trust.handle(NOW, Input::Tick);
+        trust.handle(NOW, Input::Approve(key(1)));
+
+        fs::remove_dir(&statement).unwrap();
+        let handled = trust.save();
+        assert!(handled.published.is_some() && handled.unsaved.is_some());
     }
 
     #[test]
@@ -268,7 +265,7 @@ mod tests {
         let handled = trust.handle(NOW + 1, Input::Revoke(name));
         assert!(handled.unsaved.is_some() && trust.has_unsaved());
         fs::remove_dir(&file).unwrap();
-        trust.save().unwrap();
+        assert!(trust.save().unsaved.is_none());
         assert!(
             !file.exists(),
             "an approval that was withdrawn is not written later"

@@ -366,14 +366,13 @@ impl Timed for TrustStore {
 
     fn on_time(&mut self, context: &mut Context<Self>) {
         if self.trust.has_unsaved() {
-            match self.trust.save() {
-                Ok(published) => {
-                    log::info!(target: "trust", "saved the pending changes");
-                    if let Some(statement) = published {
-                        self.announce_own_statement(&statement);
-                    }
-                }
-                Err(error) => self.set_unsaved_reason(&error),
+            let handled = self.trust.save();
+            if let Some(statement) = &handled.published {
+                self.announce_own_statement(statement);
+            }
+            match &handled.unsaved {
+                Some(error) => self.set_unsaved_reason(error),
+                None => log::info!(target: "trust", "saved the pending changes"),
             }
         }
         self.input_from(None, Input::Tick, context);

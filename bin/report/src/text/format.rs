@@ -18,11 +18,11 @@ pub fn seconds(duration: Duration) -> String {
     match secs {
         secs if secs < 9.995 => format!("{secs:.2} s"),
         secs if secs < 59.95 => format!("{secs:.1} s"),
-        _ => format!(
-            "{} min {} s",
-            duration.as_secs() / 60,
-            duration.as_secs() % 60
-        ),
+        _ => {
+            // From 59.95 s, the format above would round up to a whole minute.
+            let secs = duration.as_secs().max(60);
+            format!("{} min {} s", secs / 60, secs % 60)
+        }
     }
 }
 
@@ -129,8 +129,9 @@ mod tests {
             [980, 12_345, 4_000_000].map(bytes),
             ["980 bytes", "12.3 kB", "4.0 MB"]
         );
-        let durations = [5, 12_340, 200_000].map(|millis| seconds(Duration::from_millis(millis)));
-        assert_eq!(durations, ["0.01 s", "12.3 s", "3 min 20 s"]);
+        let durations =
+            [5, 12_340, 59_960, 200_000].map(|millis| seconds(Duration::from_millis(millis)));
+        assert_eq!(durations, ["0.01 s", "12.3 s", "1 min 0 s", "3 min 20 s"]);
         assert_eq!(
             [59, 60, 3_661, 90_000].map(span),
             ["59 s", "1 min", "1 h 1 min", "1 d 1 h"]
