@@ -68,7 +68,7 @@ class Pool:
         return [event for event in map(json.loads, lines) if event["type"] == kind]
 
     def joined(self):
-        return [event for event in self.events("peer_changed") if event["part"] == "joined"]
+        return [event for event in self.events("peer_changed") if event["role"] == "joined"]
 
     def finish(self, process):
         if process.wait() != 0:

@@ -236,10 +236,10 @@ fn start_actors(
         scheduling.infra_retries = peers.infra_retries();
         scheduling.by_build |= peers.has_several_platforms();
     }
-    if let Some(known) = options.history.clone()
+    if let Some(history) = options.history.clone()
         && !options.unsorted
     {
-        scheduling.expected_duration = Box::new(move |key| known.expected(key));
+        scheduling.expected_duration = Box::new(move |key| history.expected(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();

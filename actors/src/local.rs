@@ -22,7 +22,7 @@ pub(super) const LOCAL: ExecutorId = ExecutorId(0);
 /// How long killed tests may take to exit, after a second stop request or an aborted run.
 pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for the reaper to start before running the first test.
-const REAPER_START: Duration = Duration::from_secs(2);
+const REAPER_START_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A handle for controlling local tests directly, bypassing the scheduler.
 pub(super) enum LocalExecutor {
@@ -182,7 +182,7 @@ impl ProcessGuards {
     /// Waits until tests may start. Returns the notices about guards that are missing.
     pub fn wait_ready(&mut self) -> Vec<String> {
         if let Some(reaper) = &mut self.reaper
-            && let Err(error) = reaper.wait_ready(REAPER_START)
+            && let Err(error) = reaper.wait_ready(REAPER_START_TIMEOUT)
         {
             self.notices.push(unguarded(&error));
         }

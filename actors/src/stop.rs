@@ -4,7 +4,7 @@ use std::io;
 
 use flotilla_messages::StopReason;
 use flotilla_os::interrupts::{CtrlZ, Interrupts};
-use flotilla_os::stdio::reader_left;
+use flotilla_os::stdio::wait_for_stdout_closed;
 use flotilla_scheduler::{RunEvent, StopRequest};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
@@ -16,7 +16,7 @@ pub enum StopSource {
     Signals {
         /// Whether the run also stops, as for SIGINT, when standard output is a pipe and its reader
         /// goes away.
-        with_reader: bool,
+        stops_when_reader_leaves: bool,
         /// Returns the signal, if any, that arrived before the run started listening. It stops the
         /// run just like a later one.
         earlier: Box<dyn FnOnce() -> Option<StopReason>>,
@@ -31,16 +31,16 @@ impl StopSource {
     pub(super) fn listen(self, run: UnboundedSender<RunEvent>) -> io::Result<CtrlZ> {
         match self {
             Self::Signals {
-                with_reader,
+                stops_when_reader_leaves,
                 earlier,
             } => {
                 listen_to_signals(&run)?;
                 if let Some(signal) = earlier() {
                     let _ = run.send(RunEvent::Stop(request_for(signal)));
                 }
-                if with_reader {
+                if stops_when_reader_leaves {
                     actix_rt::spawn(async move {
-                        if let Ok(true) = reader_left().await {
+                        if let Ok(true) = wait_for_stdout_closed().await {
                             let _ = run.send(RunEvent::Stop(StopRequest::ReaderLeft));
                         }
                     });

@@ -61,7 +61,7 @@ impl RunTerminal<'_> {
     /// Handles the user's input since the last poll.
     pub(super) async fn poll(&mut self) -> TerminalInput {
         let mut input = TerminalInput::default();
-        if self.ctrl_z.is_wanted() {
+        if self.ctrl_z.take_pressed() {
             input.paused = self.pause().await;
         }
         let typed = self

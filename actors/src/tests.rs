@@ -130,7 +130,7 @@ fn the_header_comes_first_and_then_what_is_known_of_unusable_peers() {
     };
     let bob = PeerUpdate {
         peer: "bob".into(),
-        part: PeerRole::Out {
+        role: PeerRole::Out {
             reason: "it is gone".into(),
         },
     };

@@ -105,7 +105,7 @@ fn the_table_of_metrics_has_every_metric_of_a_scrape() {
 /// Generates the JSON schema for a file that is deserialized as `T`.
 fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     let mut schema = serde_json::to_value(schemars::schema_for!(T)).unwrap();
-    without_null(&mut schema);
+    remove_null(&mut schema);
     if file == "runner.toml" {
         for option in all(runner::args::settings::Settings::OPTIONS) {
             if option.rule.typed_only {
@@ -121,9 +121,9 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     // A profile has the same keys, except `profile`.
     if let Some(properties) = schema["properties"].as_object() {
         let mut inner = properties.clone();
-        let own = properties.contains_key("profile");
+        let has_profiles = properties.contains_key("profile");
         inner.remove("profile");
-        if own {
+        if has_profiles {
             schema["$defs"]["Profile"] = serde_json::json!({
                 "description": "One profile. Profiles cannot be nested.",
                 "type": "object",
@@ -136,7 +136,7 @@ fn schema<T: schemars::JsonSchema>(file: &str) -> String {
 }
 
 /// Removes null from the schema's types. TOML has no null: unset keys are omitted.
-fn without_null(schema: &mut Value) {
+fn remove_null(schema: &mut Value) {
     let is_null = |schema: &Value| *schema == "null" || schema["type"] == "null";
     match schema {
         Value::Object(object) => {
@@ -165,9 +165,9 @@ fn without_null(schema: &mut Value) {
             if let Some(Value::Object(default)) = object.get_mut("default") {
                 default.retain(|_, value| !value.is_null());
             }
-            object.values_mut().for_each(without_null);
+            object.values_mut().for_each(remove_null);
         }
-        Value::Array(all) => all.iter_mut().for_each(without_null),
+        Value::Array(all) => all.iter_mut().for_each(remove_null),
         _ => {}
     }
 }

@@ -72,14 +72,14 @@ fn apply_rules(options: &[Item], section: &str, upper: &mut Table, lower: &mut [
 }
 
 /// Returns one layer per environment variable, and a warning for each variable that has our prefix
-/// but is not a setting. `sections` are this program's sections. Variables for which `foreign`
+/// but is not a setting. `sections` are this program's sections. Variables for which `is_foreign`
 /// returns true are skipped: they belong to the other program, or are not settings.
 ///
 /// # Errors
 /// [`ConfigError::Variable`]
 pub fn environment(
     sections: &[Section],
-    foreign: impl Fn(&str) -> bool,
+    is_foreign: impl Fn(&str) -> bool,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
     check: impl Fn(Table) -> Result<(), toml::de::Error>,
 ) -> Result<(Vec<Layer>, Vec<String>), ConfigError> {
@@ -91,7 +91,7 @@ pub fn environment(
         let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else {
             continue;
         };
-        if value.is_empty() || foreign(name) {
+        if value.is_empty() || is_foreign(name) {
             continue;
         }
         let Some(key) = SettingKey::from_variable(sections, name) else {
@@ -193,14 +193,14 @@ pub enum ConfigError {
         detail: String,
     },
     /// The file was discovered automatically, and is owned by neither the current user nor root.
-    #[error("cannot use {}: it belongs to another user (uid {uid})\nhelp: {way_out}", path.display())]
+    #[error("cannot use {}: it belongs to another user (uid {uid})\nhelp: {remedy}", path.display())]
     OtherOwner {
         /// The file.
         path: PathBuf,
         /// The file's owner.
         uid: u32,
         /// How the user can fix this.
-        way_out: &'static str,
+        remedy: &'static str,
     },
     /// The file has no such profile.
     #[error("no profile '{name}' in {}{hint}", path.display())]

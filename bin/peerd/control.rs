@@ -23,7 +23,7 @@ use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::error::{CommandError, END_TIMEOUT, ServeError, StopError};
 use crate::peerd::logging::Logs;
-use crate::peerd::online::Online;
+use crate::peerd::online::RunningDaemon;
 use crate::peerd::{self, config, print, web};
 
 /// The timeout for a response from the Local port.
@@ -97,7 +97,7 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
 
 /// Starts or stops draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
-    let daemon = Online::require(home)?;
+    let daemon = RunningDaemon::require(home)?;
     daemon.ask(async |client| Ok(client.ask(Question::Drain { on }).await?))?;
     print(if on {
         "peerd is draining: it will not start new tests until `peerd drain off`\n"
@@ -167,7 +167,7 @@ fn request_shutdown(
     question: Question,
 ) -> Result<Answer, ShutdownError> {
     let ports = home.ports()?.ok_or(ShutdownError::Starting)?;
-    let local = home.local_port(Some(ports));
+    let local = home.local_endpoint(Some(ports));
     let asking = async {
         let mut client = Client::connect(local.clone(), &identity).await?;
         let answer = client.ask(question).await;
@@ -182,13 +182,13 @@ fn request_shutdown(
 /// Sends SIGTERM to the daemon, but never to another process that has reused its pid.
 fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     let failed = |why| StopError::Signal { pid, why };
-    let named = i32::try_from(pid)
+    let target = i32::try_from(pid)
         .ok()
         .and_then(Pid::from_raw)
         .ok_or(failed(Errno::SRCH))?;
     // Open the pidfd first, then check that the process is the daemon. If the daemon exits in
     // between and its pid is reused, the signal goes to the dead process, which is harmless.
-    let process = match pidfd_open(named, PidfdFlags::empty()) {
+    let process = match pidfd_open(target, PidfdFlags::empty()) {
         Err(Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
         Err(Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
         opened => opened.map_err(failed)?,
@@ -259,13 +259,13 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    let (lines, line) = mpsc::channel();
+    let (line_sender, line_receiver) = mpsc::channel();
     if let Some(output) = child.stdout.take() {
         std::thread::spawn(move || {
             let mut text = String::new();
             let read = BufReader::new(output).read_line(&mut text);
             // Fails if the receiver is gone: the line came too late.
-            let _ = lines.send(read.map(|_| text));
+            let _ = line_sender.send(read.map(|_| text));
         });
     }
     let (copied, copy_result) = mpsc::channel();
@@ -274,7 +274,7 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
             let _ = copied.send(copy_to_stderr(errors));
         });
     }
-    let line = match line.recv_timeout(READY_TIMEOUT) {
+    let line = match line_receiver.recv_timeout(READY_TIMEOUT) {
         Ok(line) => line?,
         Err(_) => {
             child.kill()?;
@@ -307,7 +307,7 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
 fn fingerprint_of_ready(line: &str, pid: u32) -> Option<&str> {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
-        ["ready", named, fingerprint] if named == pid.to_string() => Some(fingerprint),
+        ["ready", ready_pid, fingerprint] if ready_pid == pid.to_string() => Some(fingerprint),
         _ => None,
     }
 }
@@ -336,18 +336,18 @@ pub fn leave_session() {
 pub fn report_ready(logs: &Logs, fingerprint: &Fingerprint) {
     logs.detach();
     let reported = (|| -> io::Result<()> {
-        let nothing = OpenOptions::new()
+        let dev_null = OpenOptions::new()
             .read(true)
             .write(true)
             .open("/dev/null")?;
         std::env::set_current_dir("/")?;
         // Close stderr first, so that the command has received every message by the time it reads
         // the `ready` line.
-        rustix::stdio::dup2_stderr(&nothing)?;
+        rustix::stdio::dup2_stderr(&dev_null)?;
         let mut out = io::stdout().lock();
         let written =
             writeln!(out, "ready {} {fingerprint}", std::process::id()).and_then(|()| out.flush());
-        rustix::stdio::dup2_stdout(&nothing)?;
+        rustix::stdio::dup2_stdout(&dev_null)?;
         written
     })();
     if let Err(error) = reported {

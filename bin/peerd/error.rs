@@ -64,10 +64,10 @@ pub enum CommandError {
         "pairing needs a terminal, because you have to compare a code\nhelp: in scripts, run `peerd approve` on both machines with \
          the output of `peerd fingerprint` from the other one"
     )]
-    NoTerminal,
+    PairNeedsTerminal,
     /// `top` is not running in a terminal.
     #[error("top needs a terminal\nhelp: in scripts, use `peerd status --json`")]
-    NoScreen,
+    TopNeedsTerminal,
     /// The daemon did not enable the cluster page.
     #[error("the daemon could not turn the cluster page on\nhelp: run `peerd log` to see why")]
     NoPage,

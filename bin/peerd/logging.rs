@@ -20,7 +20,7 @@ use log::{LevelFilter, Record};
 use crate::peerd::config;
 
 /// The prefix of the crates whose modules make up the daemon.
-const CRATES: &str = "flotilla_";
+const CRATE_PREFIX: &str = "flotilla_";
 /// Modules that log under their own component name, with parents listed before their children. Any
 /// other module logs under the name of its crate.
 const COMPONENTS: &[&str] = &[
@@ -154,7 +154,7 @@ struct State {
 
 impl LogFile {
     fn open(path: PathBuf, limit: u64) -> Result<Self, LogError> {
-        let file = append(&path)?;
+        let file = open_for_append(&path)?;
         Ok(Self {
             path,
             limit,
@@ -171,7 +171,7 @@ impl LogFile {
     }
 
     fn reopen(&self) -> Result<(), LogError> {
-        let file = append(&self.path)?;
+        let file = open_for_append(&self.path)?;
         let mut state = self.state();
         state.file = file;
         state.torn = false;
@@ -180,7 +180,7 @@ impl LogFile {
 
     fn write(&self, line: &str) {
         let mut state = self.state();
-        if let Err(error) = self.rotate(&mut state, line.len() as u64) {
+        if let Err(error) = self.rotate_if_full(&mut state, line.len() as u64) {
             // Losing old lines is better than losing new ones or filling the disk.
             if state.file.set_len(0).is_ok() {
                 state.write(&format!(
@@ -193,7 +193,7 @@ impl LogFile {
     }
 
     /// Starts a new file if the current one has no room for `more` bytes.
-    fn rotate(&self, state: &mut State, more: u64) -> io::Result<()> {
+    fn rotate_if_full(&self, state: &mut State, more: u64) -> io::Result<()> {
         // Query the size instead of tracking it, since another process may truncate the file.
         let is_full = |open: &Metadata| open.is_file() && open.len() + more > self.limit;
         let Some(open) = state.file.metadata().ok().filter(is_full) else {
@@ -211,7 +211,7 @@ impl LogFile {
             _ => {}
         }
         // If this fails, the next line tries again.
-        if let Ok(file) = append(&self.path) {
+        if let Ok(file) = open_for_append(&self.path) {
             state.file = file;
             state.torn = false;
         }
@@ -254,7 +254,7 @@ impl State {
     }
 }
 
-fn append(path: &Path) -> Result<File, LogError> {
+fn open_for_append(path: &Path) -> Result<File, LogError> {
     let opened = path
         .parent()
         .map_or(Ok(()), std::fs::create_dir_all)
@@ -305,15 +305,15 @@ fn dispatch(settings: &config::Log) -> fern::Dispatch {
     // A crate's level does not apply to the separately named components inside it.
     for path in COMPONENTS {
         if !settings.levels.contains_key(last(path)) {
-            all = all.level_for(format!("{CRATES}{path}"), default);
+            all = all.level_for(format!("{CRATE_PREFIX}{path}"), default);
         }
     }
     for (name, level) in &settings.levels {
         let level = level.filter();
         let module = match COMPONENTS.iter().find(|path| last(path) == name.as_str()) {
-            Some(path) => format!("{CRATES}{path}"),
+            Some(path) => format!("{CRATE_PREFIX}{path}"),
             None if name == last(PEERD) => PEERD.to_owned(),
-            None => format!("{CRATES}{name}"),
+            None => format!("{CRATE_PREFIX}{name}"),
         };
         // The name may also be a third-party library, whose log targets have no prefix.
         all = all.level_for(name.clone(), level).level_for(module, level);
@@ -334,7 +334,7 @@ fn part(target: &str) -> &str {
     if below(target, PEERD) {
         return last(PEERD);
     }
-    let path = target.strip_prefix(CRATES).unwrap_or(target);
+    let path = target.strip_prefix(CRATE_PREFIX).unwrap_or(target);
     match COMPONENTS.iter().rfind(|part| below(path, part)) {
         Some(part) => last(part),
         None => path.split("::").next().unwrap_or(path),
@@ -433,7 +433,7 @@ mod tests {
         };
         state.write("one\n");
         state.write("two\n");
-        state.file = append(&path).unwrap();
+        state.file = open_for_append(&path).unwrap();
         state.write("three\n");
         state.write("four\n");
         let text = std::fs::read_to_string(&path).unwrap();

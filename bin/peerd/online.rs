@@ -14,12 +14,12 @@ use crate::peerd::error::CommandError;
 use crate::peerd::trust::Changed;
 
 /// A handle to a running daemon.
-pub struct Online {
+pub struct RunningDaemon {
     local: Endpoint,
     identity: Identity,
 }
 
-impl Online {
+impl RunningDaemon {
     /// Returns the daemon for this home directory, if it is running.
     ///
     /// # Errors
@@ -31,7 +31,7 @@ impl Online {
         };
         let ports = home.ports()?.ok_or(CommandError::Starting(pid))?;
         Ok(Some(Self {
-            local: home.local_port(Some(ports)),
+            local: home.local_endpoint(Some(ports)),
             identity,
         }))
     }
@@ -137,7 +137,7 @@ async fn change(client: &mut Client, question: Question) -> Result<Changed, Comm
         follows,
     } = client.ask(question).await?
     else {
-        return Err(AskError::Other.into());
+        return Err(AskError::UnexpectedAnswer.into());
     };
     let names = names_by_key(&client.peers().await?);
     Ok(Changed {

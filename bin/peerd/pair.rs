@@ -8,7 +8,7 @@ use flotilla_cluster::daemon_client::{AskError, Client};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::MIN_DIGITS;
 use flotilla_messages::port::local::{
-    Answer, PairWith, PairedMachine, PairingEvent, PeerView, Question,
+    Answer, PairWith, PairingEvent, PairingPeer, PeerView, Question,
 };
 use flotilla_messages::port::status::STATUS_PORT;
 use flotilla_net::trust::identity::Home;
@@ -17,7 +17,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
 use crate::peerd::error::CommandError;
-use crate::peerd::online::Online;
+use crate::peerd::online::RunningDaemon;
 use crate::peerd::peers::{refuses, trusts_me};
 use crate::peerd::print;
 use flotilla_net::host;
@@ -31,9 +31,9 @@ const MAX_LISTED: usize = 16;
 
 /// Pairs this machine with `host`, or with every machine that is also running `peerd pair`.
 pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
-    let daemon = Online::require(home)?;
+    let daemon = RunningDaemon::require(home)?;
     if !io::stdin().is_terminal() {
-        return Err(CommandError::NoTerminal);
+        return Err(CommandError::PairNeedsTerminal);
     }
     daemon.ask(async |client: &mut Client| {
         let with = match host {
@@ -57,7 +57,7 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
             with,
             pending_prompt: None,
             paired: Vec::new(),
-            idle_reported: false,
+            suppress_idle_message: false,
         };
         conversation.run(client).await?;
         print(&summary(
@@ -83,10 +83,10 @@ fn is_trusted(peer: &PeerView) -> bool {
 async fn find(client: &mut Client, host: &str) -> Result<PairWith, CommandError> {
     let peers = client.peers().await?;
     let is_meant = |peer: &&PeerView| {
-        let digits = host.len() >= MIN_DIGITS;
+        let may_be_fingerprint = host.len() >= MIN_DIGITS;
         peer.name.as_deref() == Some(host)
             || ip(peer) == Some(host)
-            || (digits
+            || (may_be_fingerprint
                 && peer
                     .fingerprint
                     .to_string()
@@ -137,10 +137,10 @@ struct Conversation {
     /// The attempt whose code the user is comparing, and the other machine's name.
     pending_prompt: Option<(u32, String)>,
     /// The machines that were paired.
-    paired: Vec<PairedMachine>,
+    paired: Vec<PairingPeer>,
     /// Whether the idle message is no longer needed, because it was printed or there was a machine
     /// to pair with.
-    idle_reported: bool,
+    suppress_idle_message: bool,
 }
 
 impl Conversation {
@@ -151,8 +151,9 @@ impl Conversation {
             if poll.is_multiple_of(POLLS_PER_IDLE_CHECK) {
                 self.report_idle(client).await?;
             }
-            let Answer::Pairing(events) = client.ask(Question::PairingNews { after }).await? else {
-                return Err(AskError::Other.into());
+            let Answer::Pairing(events) = client.ask(Question::PairingEvents { after }).await?
+            else {
+                return Err(AskError::UnexpectedAnswer.into());
             };
             for event in events {
                 after += 1;
@@ -183,10 +184,10 @@ impl Conversation {
     /// Prints, once, what this machine is waiting for if it is already paired with every visible
     /// machine.
     async fn report_idle(&mut self, client: &mut Client) -> Result<(), CommandError> {
-        if !self.idle_reported
+        if !self.suppress_idle_message
             && let Some(text) = idle(&client.peers().await?, self.with)
         {
-            self.idle_reported = true;
+            self.suppress_idle_message = true;
             print(&text)?;
         }
         Ok(())
@@ -216,7 +217,7 @@ impl Conversation {
                 self.pending_prompt = Some((attempt, machine));
                 // Suppress the idle message: the machine becomes trusted just before this command
                 // learns that pairing succeeded, which would trigger it.
-                self.idle_reported = true;
+                self.suppress_idle_message = true;
                 Ok(())
             }
             PairingEvent::Failed {
@@ -301,7 +302,7 @@ fn idle(peers: &[PeerView], with: Option<PairWith>) -> Option<String> {
 
 /// Lists all machines that were paired, and those now trusted through them. `before` holds the keys
 /// that were trusted when pairing started.
-fn summary(paired: &[PairedMachine], before: &BTreeSet<Fingerprint>, peers: &[PeerView]) -> String {
+fn summary(paired: &[PairingPeer], before: &BTreeSet<Fingerprint>, peers: &[PeerView]) -> String {
     let count = counted(paired.len(), "machine");
     let mut text = format!(
         "\nPaired with {count}: {}.\n",
@@ -347,7 +348,7 @@ fn shown_peer(peer: &PeerView) -> String {
         Some(ip) => ip.to_owned(),
         None => format!("key {}", peer.fingerprint.short()),
     };
-    shown(&PairedMachine {
+    shown(&PairingPeer {
         key: None,
         name: peer.name.clone(),
         address,
@@ -355,7 +356,7 @@ fn shown_peer(peer: &PeerView) -> String {
 }
 
 /// Formats a machine as `beta (10.0.0.2)`.
-fn shown(machine: &PairedMachine) -> String {
+fn shown(machine: &PairingPeer) -> String {
     match &machine.name {
         Some(name) => format!("{name} ({})", machine.address),
         None => machine.address.clone(),
@@ -404,7 +405,7 @@ mod tests {
             peer("gamma", &[3, 4], false),
             peer("stranger", &[], true),
         ];
-        let beta = PairedMachine {
+        let beta = PairingPeer {
             key: Some(Fingerprint([3; 32])),
             name: Some("beta".to_owned()),
             address: "10.0.0.3".to_owned(),

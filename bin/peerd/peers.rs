@@ -18,7 +18,7 @@ pub struct PeerJson<'a> {
     jobs: Option<u16>,
     platform: Option<&'a str>,
     software: Option<&'a str>,
-    load: Option<LoadLine>,
+    load: Option<LoadJson>,
     i_trust: bool,
     /// The chain of approvals: the key approved here first, the peer last. Empty if the peer is not
     /// trusted.
@@ -51,7 +51,7 @@ pub struct PeerJson<'a> {
 
 /// How busy a machine is.
 #[derive(Serialize)]
-pub struct LoadLine {
+pub struct LoadJson {
     running: u16,
     claimed: u16,
     waiting: u16,
@@ -60,7 +60,7 @@ pub struct LoadLine {
     draining: bool,
 }
 
-impl From<Load> for LoadLine {
+impl From<Load> for LoadJson {
     fn from(
         Load {
             running,
@@ -90,7 +90,7 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             jobs: peer.jobs,
             platform: peer.platform.as_deref(),
             software: peer.software.as_deref(),
-            load: peer.load.map(LoadLine::from),
+            load: peer.load.map(LoadJson::from),
             i_trust: !peer.chain.is_empty(),
             chain: names(&peer.chain),
             trusts_me: trusts_me(peer),
@@ -269,7 +269,7 @@ fn unusable(peer: &PeerView) -> Option<String> {
 
 /// The most recent rejection, if the peer rejects every run.
 fn constant_refusal(peer: &PeerView) -> Option<&RunRefusal> {
-    peer.refusal.as_ref().filter(|last| last.is_constant())
+    peer.refusal.as_ref().filter(|last| last.is_persistent())
 }
 
 fn jobs(jobs: u16) -> String {
@@ -278,7 +278,7 @@ fn jobs(jobs: u16) -> String {
 
 fn paragraph(peer: &PeerView) -> String {
     let mut text = format!("{}\n", peer.fingerprint);
-    let mut line = |words: &str| text.push_str(&format!("  {words}\n"));
+    let mut line = |content: &str| text.push_str(&format!("  {content}\n"));
     if let Some(details) = details(peer) {
         line(&details);
     }

@@ -68,7 +68,7 @@ fn serve(
         env!("CARGO_PKG_VERSION"),
         std::process::id()
     );
-    if let Some(pid) = claim.stale() {
+    if let Some(pid) = claim.stale_pid() {
         log::warn!("the previous daemon (pid {pid}) did not shut down cleanly");
     }
     let system = actix::System::new();
@@ -183,7 +183,7 @@ async fn run_daemon(
             name = signals.end(logs) => break name,
         };
         match event {
-            DaemonEvent::Asked => break "requested by a command",
+            DaemonEvent::ShutdownRequested => break "requested by a command",
             DaemonEvent::Died(part) => {
                 notify_manager(NotifyState::Stopping);
                 return Err(ServeError::Died(part).into());

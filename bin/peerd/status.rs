@@ -8,7 +8,7 @@ use flotilla_report::format::{clause, counted, date, span};
 use flotilla_report::terminal::supports_escapes;
 use serde::Serialize;
 
-use crate::peerd::peers::{self, LoadLine, PeerJson};
+use crate::peerd::peers::{self, LoadJson, PeerJson};
 
 /// The interval of `--watch`.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ struct StatusJson<'a> {
     /// Unix time, in seconds.
     since: u64,
     jobs: u16,
-    load: LoadLine,
+    load: LoadJson,
     trusted: u32,
     statement: Option<Statement>,
     ports: Vec<Port<'a>>,
@@ -162,7 +162,7 @@ pub fn text(
         ..
     } = overview;
     let mut text = format!("peerd {software}{name}, pid {pid}, up {up}, {platform}\n");
-    let mut line = |name: &str, words: &str| text.push_str(&format!("  {name:<10} {words}\n"));
+    let mut line = |name: &str, content: &str| text.push_str(&format!("  {name:<10} {content}\n"));
     line("key", &overview.fingerprint.to_string());
     line(
         "jobs",

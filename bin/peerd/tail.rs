@@ -71,7 +71,7 @@ struct Tail {
 impl Tail {
     /// Starts at the last `lines` lines of the file.
     fn new(mut file: File, lines: usize) -> io::Result<Self> {
-        let start = last_lines(&mut file, lines)?;
+        let start = start_of_last_lines(&mut file, lines)?;
         file.seek(SeekFrom::Start(start))?;
         Ok(Self { file })
     }
@@ -91,15 +91,15 @@ impl Tail {
         out: &mut impl Write,
         names: &[(String, String)],
     ) -> Result<(), CommandError> {
-        let read = |source| CommandError::ReadLog("the log".into(), source);
-        let length = self.file.metadata().map_err(read)?.len();
-        if length < self.file.stream_position().map_err(read)? {
+        let failed = |source| CommandError::ReadLog("the log".into(), source);
+        let length = self.file.metadata().map_err(failed)?.len();
+        if length < self.file.stream_position().map_err(failed)? {
             // The file was truncated.
-            self.file.rewind().map_err(read)?;
+            self.file.rewind().map_err(failed)?;
         }
         let mut reader = BufReader::new(&self.file);
         let mut bytes = Vec::new();
-        while reader.read_until(b'\n', &mut bytes).map_err(read)? > 0 {
+        while reader.read_until(b'\n', &mut bytes).map_err(failed)? > 0 {
             let mut line = String::from_utf8_lossy(&bytes).into_owned();
             for (key, name) in names {
                 line = line.replace(key, name);
@@ -113,7 +113,7 @@ impl Tail {
 
 /// The offset where the last `lines` lines begin. Reads backwards from the end, only as far as
 /// needed.
-fn last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
+fn start_of_last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
     let length = file.seek(SeekFrom::End(0))?;
     let mut start = length;
     let mut wanted = lines;
@@ -125,13 +125,13 @@ fn last_lines(file: &mut File, lines: usize) -> io::Result<u64> {
         // Fits, as `count` is at most BLOCK_BYTES.
         let block = &mut block[..count as usize];
         file.read_exact(block)?;
-        for (place, _) in block
+        for (offset, _) in block
             .iter()
             .enumerate()
             .rev()
             .filter(|(_, byte)| **byte == b'\n')
         {
-            let after = begin + place as u64 + 1;
+            let after = begin + offset as u64 + 1;
             // The trailing newline does not start another line.
             if after == length {
                 continue;

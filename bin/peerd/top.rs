@@ -24,7 +24,7 @@ use unicode_width::UnicodeWidthStr;
 use crate::peerd::cluster::display::{self, HourChart};
 use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 use crate::peerd::error::{CommandError, ServeError};
-use crate::peerd::online::Online;
+use crate::peerd::online::RunningDaemon;
 use crate::peerd::status::WATCH_INTERVAL;
 
 /// How long the daemon may take to respond before the screen is marked as stale.
@@ -39,9 +39,9 @@ enum TopEvent {
 
 /// Shows the cluster until the user quits or the daemon exits.
 pub fn top(home: &Home) -> Result<(), CommandError> {
-    let daemon = Online::require(home)?;
+    let daemon = RunningDaemon::require(home)?;
     if !supports_escapes() || !io::stdin().is_terminal() {
-        return Err(CommandError::NoScreen);
+        return Err(CommandError::TopNeedsTerminal);
     }
     daemon.ask(async |client| {
         // The first request prompts the neighbours to start reporting.
@@ -139,11 +139,11 @@ async fn poll_daemon(
 }
 
 async fn ask_for_cluster(client: &mut Client) -> Result<Cluster, AskError> {
-    let own = client.overview().await?;
+    let overview = client.overview().await?;
     let peers = client.peers().await?;
     Ok(Cluster::new(
         unix_seconds(),
-        own,
+        overview,
         peers,
         client.activities().await?,
     ))
@@ -195,7 +195,7 @@ impl TopScreen {
             Layout::vertical([Length(2), Length(5), Fill(1), Length(1)]).areas(frame.area());
         let name = format!(
             "Cluster seen from {}  ",
-            cluster.name(cluster.own.fingerprint)
+            cluster.name(cluster.overview.fingerprint)
         );
         frame.render_widget(
             name.bold()
@@ -287,7 +287,7 @@ fn chart(frame: &mut Frame<'_>, chart: &HourChart, area: Rect) {
 
 fn warnings(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
     let lines = cluster
-        .own
+        .overview
         .warnings
         .iter()
         .flat_map(|warning| wrapped("warning: ", warning, width));
@@ -322,14 +322,14 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Vec<Line<'static>> {
 }
 
 fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line<'static>> {
-    let names = members
+    let name_width = members
         .iter()
         .map(|member| cluster.name(member.key).width())
         .fold(12, usize::max);
-    let row = |name: &str, state: Span<'static>, numbers: [&str; 5], place: &str| {
+    let row = |name: &str, state: Span<'static>, numbers: [&str; 5], address: &str| {
         let gap = |used: usize, of: usize| Span::from(" ".repeat(of.saturating_sub(used)));
         let mut line = name.to_owned().bold()
-            + gap(name.width(), names + 2)
+            + gap(name.width(), name_width + 2)
             + state.clone()
             + gap(state.width(), 8);
         line.extend(
@@ -340,8 +340,8 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
         );
         // Omit an address that does not fit, since a truncated one would look like a different
         // address.
-        if line.width() + 2 + place.width() <= width {
-            line.push_span(format!("  {place}").dim());
+        if line.width() + 2 + address.width() <= width {
+            line.push_span(format!("  {address}").dim());
         }
         line
     };
@@ -363,7 +363,7 @@ fn machines(cluster: &Cluster, members: &[Member<'_>], width: usize) -> Vec<Line
             &cluster.name(member.key),
             member.state.label().fg(color),
             numbers,
-            &member.place,
+            &member.address,
         ));
         lines.extend(
             member

@@ -13,13 +13,13 @@ use flotilla_messages::fingerprint::MIN_DIGITS_TO_APPROVE;
 use flotilla_messages::port::local::{Consequence, PeerView, Question};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
-use flotilla_net::trust::identity::{AddressBook, Home, Lock, public_key_file};
+use flotilla_net::trust::identity::{AddressBook, Home, Lock, read_public_key_file};
 use flotilla_net::trust::{Effect, Input, PersistentTrust, consequences};
 use flotilla_os::unix_seconds;
 
 use crate::peerd::cli::{PeersArgs, StatusArgs};
 use crate::peerd::error::CommandError;
-use crate::peerd::online::{Online, key_to_approve, key_to_revoke, names_by_key};
+use crate::peerd::online::{RunningDaemon, key_to_approve, key_to_revoke, names_by_key};
 use crate::peerd::{config, peers, print, status};
 
 /// Trusts a key, given as a file or as a fingerprint prefix of a known key. A revoked key requires
@@ -30,7 +30,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
     let digits = named
         .to_str()
         .filter(|text| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
-    let changed = match (Online::find(home)?, digits) {
+    let changed = match (RunningDaemon::find(home)?, digits) {
         (Some(daemon), Some(digits)) => {
             let peers = daemon.peers()?;
             let key = key_to_approve(digits, &peers)?;
@@ -40,7 +40,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
         (Some(daemon), None) => {
             let peers = daemon.peers()?;
             refuse_name(&peers, named)?;
-            let key = key_in(named)?;
+            let key = read_key_file(named)?;
             confirm_if_revoked(Fingerprint::from_key(&key), &peers, force)?;
             daemon.approve(Question::Approve {
                 key: key.to_bytes(),
@@ -54,7 +54,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
                         Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
                     offline.trust.key(&name).ok_or(CommandError::NoKey(name))?
                 }
-                None => key_in(named)?,
+                None => read_key_file(named)?,
             };
             confirm_if_revoked(Fingerprint::from_key(&key), &offline.peers(), force)?;
             offline.change(Fingerprint::from_key(&key), Input::Approve(key))?
@@ -102,11 +102,11 @@ fn means_file(named: &Path) -> bool {
         || named.extension().is_some_and(|end| end == "pem")
 }
 
-fn key_in(named: &Path) -> Result<VerifyingKey, CommandError> {
+fn read_key_file(named: &Path) -> Result<VerifyingKey, CommandError> {
     if !means_file(named) {
         return Err(CommandError::BareName(named.display().to_string()));
     }
-    Ok(public_key_file(named)?)
+    Ok(read_public_key_file(named)?)
 }
 
 /// Rejects an attempt to approve a machine by host name. The error never suggests the fingerprint
@@ -130,7 +130,7 @@ fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
 
 /// Revokes and blocks a key. `named` is a fingerprint prefix or the host name of a trusted machine.
 pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
-    let changed = match Online::find(home)? {
+    let changed = match RunningDaemon::find(home)? {
         Some(daemon) => daemon.revoke(named)?,
         None => {
             let mut offline = Offline::open(home)?;
@@ -154,7 +154,7 @@ pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
 /// Shows the daemon and its peers, once or until Ctrl-C.
 pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
     loop {
-        let daemon = Online::require(home)?;
+        let daemon = RunningDaemon::require(home)?;
         let (overview, peers) = daemon.status()?;
         let web = home.ports()?.and_then(|ports| ports.web);
         let mut text = if args.json {
@@ -175,7 +175,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
 
 /// Returns the known peers, from the daemon if it is running and otherwise from disk.
 fn known_peers(home: &Home) -> Result<Vec<PeerView>, CommandError> {
-    Ok(match Online::find(home)? {
+    Ok(match RunningDaemon::find(home)? {
         Some(daemon) => daemon.peers()?,
         None => Offline::open(home)?.peers(),
     })
@@ -307,7 +307,7 @@ impl Offline {
     /// Applies a command to this key and saves the result.
     pub fn change(&mut self, key: Fingerprint, input: Input) -> Result<Changed, CommandError> {
         let handled = self.trust.handle(self.now, input);
-        if let Some(error) = handled.unsaved {
+        if let Some(error) = handled.save_error {
             return Err(error.into());
         }
         for effect in &handled.effects {

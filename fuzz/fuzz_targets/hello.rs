@@ -16,7 +16,7 @@ const MAX_FRAME_SIZE: usize = 4 << 10;
 fuzz_target!(|input: &[u8]| {
     let Some((choice, rest)) = input.split_first() else { return };
     let hello = Greeting::Hello(Hello::for_this_build(8));
-    let refused = Greeting::Refused(Refused { reason: "versions do not meet".into(), their_version: SUPPORTED_VERSIONS });
+    let refused = Greeting::Refused(Refused { reason: "versions do not meet".into(), versions: SUPPORTED_VERSIONS });
     let bytes = match choice % 6 {
         0 => rest.to_vec(),
         1 => altered(&frame(&hello), rest),

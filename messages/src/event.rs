@@ -97,7 +97,7 @@ pub struct PeerUpdate {
     /// The peer's name, as in [`Place::Peer`].
     pub peer: String,
     /// The peer's new role.
-    pub part: PeerRole,
+    pub role: PeerRole,
 }
 
 /// A peer's role in the run.

@@ -277,9 +277,9 @@ pub enum CrashRule {
 pub const UBSAN_OPTIONS: &str = "UBSAN_OPTIONS";
 
 /// Returns the value that the variable `name` needs so that no sanitizer report is missed, or
-/// `None` if its current value `own` is sufficient. Used for tests whose rule is not
+/// `None` if its `current` value is sufficient. Used for tests whose rule is not
 /// [`CrashRule::V8`]. The existing options come last, so they take precedence.
-pub fn strict_sanitizer_options(name: &str, own: &str) -> Option<String> {
+pub fn strict_sanitizer_options(name: &str, current: &str) -> Option<String> {
     let mut options = Vec::new();
     // By default, UBSan lets the process continue and exit successfully, so its report would be
     // ignored.
@@ -287,14 +287,14 @@ pub fn strict_sanitizer_options(name: &str, own: &str) -> Option<String> {
         options.push("halt_on_error=1");
     }
     // A report written to a file is not visible to the judge, so the exit status must reveal it.
-    if name.ends_with("SAN_OPTIONS") && own.contains("log_path") {
+    if name.ends_with("SAN_OPTIONS") && current.contains("log_path") {
         options.push("abort_on_error=1");
     }
     if options.is_empty() {
         return None;
     }
-    if !own.is_empty() {
-        options.push(own);
+    if !current.is_empty() {
+        options.push(current);
     }
     Some(options.join(":"))
 }
@@ -466,7 +466,7 @@ pub struct Uncaught {
     pub pattern: String,
     /// How to recognise the phase of a SyntaxError if `pattern` does not capture it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub phases: Option<PhaseSigns>,
+    pub phases: Option<PhasePatterns>,
     /// Whether the shell aborts after an uncaught error, in which case an abort is not a crash.
     pub aborts: bool,
     /// Whether the harness adds [`ERROR_TAG`] to the name of the expected error. An untagged report
@@ -485,7 +485,7 @@ pub const ERROR_TAG: &str = "Tagged_";
 /// the phase is unknown, which only fails tests that expect the error at run time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct PhaseSigns {
+pub struct PhasePatterns {
     /// Matches if code was running, for example a stack frame.
     pub runtime: Option<String>,
     /// Matches if modules were being linked.

@@ -154,7 +154,7 @@ pub fn unquote(text: &str) -> Option<Unquoted<'_>> {
         if rest[special..].starts_with('"') {
             return Some(Ok((name, after)));
         }
-        let Some((c, next)) = escaped(after) else {
+        let Some((c, next)) = parse_escape(after) else {
             let at = text.len() - rest.len() + special;
             return Some(Err((at, r#"expected \", \\, \n, \r, \t or \u{...}"#)));
         };
@@ -164,7 +164,7 @@ pub fn unquote(text: &str) -> Option<Unquoted<'_>> {
 }
 
 /// Parses the escape sequence after a backslash. Returns the character and the remaining input.
-fn escaped(text: &str) -> Option<(char, &str)> {
+fn parse_escape(text: &str) -> Option<(char, &str)> {
     let c = text.chars().next()?;
     let rest = &text[c.len_utf8()..];
     Some(match c {

@@ -8,7 +8,7 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let letters = word.chars().count();
     let mut limit = letters.min((letters / 3).clamp(1, 8) + 1);
     let mut best = None;
-    let mut begins = None;
+    let mut prefix_match = None;
     for candidate in candidates {
         let lower = candidate.to_lowercase();
         // The difference in length is a cheap lower bound for the distance.
@@ -19,11 +19,11 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
                 best = Some(candidate);
             }
         }
-        if begins.is_none() && letters > 2 && lower.starts_with(&word) {
-            begins = Some(candidate);
+        if prefix_match.is_none() && letters > 2 && lower.starts_with(&word) {
+            prefix_match = Some(candidate);
         }
     }
-    best.or(begins)
+    best.or(prefix_match)
 }
 
 /// Formats `; did you mean 'x'?`, or an empty string.

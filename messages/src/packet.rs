@@ -193,14 +193,14 @@ impl Native {
     }
 
     /// The length of the longest list.
-    fn longest(&self) -> usize {
-        let words = self.commands().map(Vec::len).max().unwrap_or(0);
+    fn longest_list_len(&self) -> usize {
+        let longest_command = self.commands().map(Vec::len).max().unwrap_or(0);
         [
             self.versions.len(),
             self.commands().count(),
             self.libraries.len(),
             self.elsewhere.len(),
-            words,
+            longest_command,
         ]
         .into_iter()
         .max()
@@ -321,9 +321,9 @@ impl SignedPacket {
             return Err(PacketError::TooMany(content.env.len()));
         }
         if let Engine::Native(native) = &content.engine
-            && native.longest() > MAX_NEEDS
+            && native.longest_list_len() > MAX_NEEDS
         {
-            return Err(PacketError::Needs(native.longest()));
+            return Err(PacketError::Needs(native.longest_list_len()));
         }
         Ok(Self {
             issuer: Fingerprint::from_key(&key),

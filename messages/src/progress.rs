@@ -143,7 +143,7 @@ impl Progress {
 
     /// Returns the tests that have become slow (used a third of their timeout) since the last call,
     /// in start order.
-    pub fn slow(&mut self, now: Instant) -> Vec<RunningTest> {
+    pub fn take_newly_slow(&mut self, now: Instant) -> Vec<RunningTest> {
         let elapsed = self.elapsed(now);
         let slow = self
             .running
@@ -260,9 +260,9 @@ impl Progress {
         }
     }
 
-    fn peer(&mut self, PeerUpdate { peer, part }: &PeerUpdate) {
+    fn peer(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
         let share = self.peers.entry(peer.clone());
-        match part {
+        match role {
             PeerRole::Idle { reason } => {
                 // Do not create an entry for a peer that was never invited.
                 share.and_modify(|share| {

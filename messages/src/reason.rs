@@ -30,13 +30,13 @@ pub struct Reason {
 impl Reason {
     /// Splits a reason string into its location and message.
     pub fn parse(text: &str) -> Self {
-        Self::parse_with_place(text).unwrap_or_else(|| Self {
+        Self::parse_with_location(text).unwrap_or_else(|| Self {
             place: None,
             message: text.to_owned(),
         })
     }
 
-    fn parse_with_place(text: &str) -> Option<Self> {
+    fn parse_with_location(text: &str) -> Option<Self> {
         let (place, message) = text.split_once(": ")?;
         let (file, line) = place.rsplit_once(':')?;
         // An ordinary sentence may also contain a location, so only allow whitespace in the file
@@ -64,8 +64,8 @@ impl Reason {
         // test262 puts a test-specific message before the assertion's. Drop it, so that failures of
         // the same assertion are grouped.
         let line = match line.split_once("Test262Error: ") {
-            Some((before, words)) => {
-                let assertion = words.find("Expected ").map_or(words, |at| &words[at..]);
+            Some((before, rest)) => {
+                let assertion = rest.find("Expected ").map_or(rest, |at| &rest[at..]);
                 format!("{before}Test262Error: {assertion}")
             }
             None => line.to_owned(),

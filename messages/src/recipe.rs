@@ -87,7 +87,7 @@ impl Recipe {
         root: &Path,
         read: impl Fn(&Path) -> io::Result<Vec<u8>>,
     ) -> Option<(&str, usize)> {
-        let ends = |bytes: &[u8]| bytes.iter().filter(|byte| **byte == b'\n').count();
+        let count_newlines = |bytes: &[u8]| bytes.iter().filter(|byte| **byte == b'\n').count();
         let parts = if in_harness {
             self.harness.as_deref()?
         } else {
@@ -98,11 +98,11 @@ impl Recipe {
         let mut first = 1;
         for part in parts {
             let lines = match part {
-                Part::Text(text) => ends(text.as_bytes()),
+                Part::Text(text) => count_newlines(text.as_bytes()),
                 Part::File(path) => {
                     // Best-effort: if the file cannot be read, the caller shows the unmapped line.
                     let bytes = read(&root.join(path)).ok()?;
-                    let lines = ends(&bytes);
+                    let lines = count_newlines(&bytes);
                     let last = first + lines - usize::from(bytes.ends_with(b"\n"));
                     if (first..=last).contains(&line) {
                         return Some((path, line - first + 1));

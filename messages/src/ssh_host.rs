@@ -21,10 +21,10 @@ impl FromStr for SshHost {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let text = text.strip_prefix("ssh://").unwrap_or(text);
-        let (place, jobs) = text
+        let (login, jobs) = text
             .split_once('*')
-            .map_or((text, None), |(place, jobs)| (place, Some(jobs)));
-        let (user, host) = place.split_at(place.rfind('@').map_or(0, |at| at + 1));
+            .map_or((text, None), |(login, jobs)| (login, Some(jobs)));
+        let (user, host) = login.split_at(login.rfind('@').map_or(0, |at| at + 1));
         let (host, port) = match (
             host.strip_prefix('[').and_then(|rest| rest.split_once(']')),
             host.split_once(':'),

@@ -55,7 +55,7 @@ impl SubtestStatus {
     /// Parses a status keyword, ignoring case.
     pub fn named(word: &str) -> Option<Self> {
         let mut words = Self::WORDS.iter();
-        let (status, _) = words.find(|(_, own)| own.eq_ignore_ascii_case(word))?;
+        let (status, _) = words.find(|(_, keyword)| keyword.eq_ignore_ascii_case(word))?;
         Some(*status)
     }
 
@@ -253,7 +253,7 @@ impl SubtestRule {
         match (&self.pieces[..], name) {
             ([], None) => true,
             ([], Some(_)) | (_, None) => false,
-            ([own], Some(name)) => own == name,
+            ([exact], Some(name)) => exact == name,
             ([first, inner @ .., last], Some(name)) => {
                 let rest = name.strip_prefix(first.as_str());
                 let rest = rest.and_then(|rest| rest.strip_suffix(last.as_str()));

@@ -22,7 +22,7 @@ impl Ticket {
     /// Signs a ticket for `fetcher`. `job` is the exporter value of the client's link to the holder
     /// of the blobs.
     pub fn issue(client: &SigningKey, job: &[u8; 32], fetcher: Fingerprint) -> Self {
-        let signature = client.sign(&signed(job, fetcher));
+        let signature = client.sign(&signed_message(job, fetcher));
         Self(
             [
                 client.verifying_key().as_bytes().as_slice(),
@@ -42,11 +42,13 @@ impl Ticket {
             return false;
         };
         Fingerprint::from_key(&key) == client
-            && key.verify_strict(&signed(job, fetcher), &signature).is_ok()
+            && key
+                .verify_strict(&signed_message(job, fetcher), &signature)
+                .is_ok()
     }
 }
 
-fn signed(job: &[u8; 32], fetcher: Fingerprint) -> Vec<u8> {
+fn signed_message(job: &[u8; 32], fetcher: Fingerprint) -> Vec<u8> {
     [DOMAIN, job, &fetcher.0].concat()
 }
 

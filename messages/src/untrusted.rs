@@ -52,31 +52,31 @@ fn sanitized(text: &[u8], limit: usize, stays: impl Fn(char) -> bool) -> String 
     // most four bytes and yields at least one character.
     let rest_is_cut = text.len() > limit.saturating_mul(4);
     let text = String::from_utf8_lossy(text.get(..limit.saturating_mul(4)).unwrap_or(text));
-    let mut fit = String::with_capacity(text.len().min(limit));
+    let mut result = String::with_capacity(text.len().min(limit));
     let mut length = 0;
     // We only know at the end whether the text must be truncated, so track the last byte offset
     // that leaves room for `CUT`. That offset is never inside an escape.
     let mut with_room = 0;
     for char in text.chars() {
-        let before = fit.len();
+        let before = result.len();
         if is_harmful(char) && !stays(char) {
-            push_escaped(&mut fit, char);
+            push_escaped(&mut result, char);
         } else {
-            fit.push(char);
+            result.push(char);
         }
-        length += fit[before..].chars().count();
+        length += result[before..].chars().count();
         if length + CUT.len() <= limit {
-            with_room = fit.len();
+            with_room = result.len();
         }
         if length > limit {
             break;
         }
     }
     if length > limit || rest_is_cut {
-        fit.truncate(with_room);
-        fit.extend(CUT.chars().take(limit));
+        result.truncate(with_room);
+        result.extend(CUT.chars().take(limit));
     }
-    fit
+    result
 }
 
 /// Appends a character as an escape sequence: `\n`, `\x1b`, `\u{202e}`.

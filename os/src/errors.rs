@@ -16,13 +16,13 @@ pub fn is_about_thread_limit(message: &str) -> bool {
 /// Installs a panic hook that prints one plain line for panics caused by the thread limit. Other
 /// panics are unaffected.
 pub fn explain_thread_panics() {
-    let others = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if is_about_thread_limit(&panic.to_string()) {
             // Write directly, because job processes have no logger.
             let _ = writeln!(io::stderr(), "runner: cannot start a thread{THREAD_LIMIT}");
         } else {
-            others(panic);
+            previous_hook(panic);
         }
     }));
 }

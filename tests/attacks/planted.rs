@@ -324,7 +324,7 @@ impl Handler<LinkUpdate<WorkMessage>> for HostilePeer {
             LinkEvent::Message(WorkMessage::Packet(_)) => {
                 self.credit.map(|credit| WorkMessage::Ready { credit })
             }
-            LinkEvent::Message(WorkMessage::Assign(leases)) => Some(WorkMessage::News(
+            LinkEvent::Message(WorkMessage::Assign(leases)) => Some(WorkMessage::Updates(
                 leases
                     .iter()
                     .filter_map(|one| self.failure(one.lease))

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use flotilla_messages::{Baseline, EventKind, Why};
-use flotilla_scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmResults;
 
 use crate::run::{Ran, cluster, gated_tree, open, options, peers};
 
@@ -14,7 +14,7 @@ async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() 
     let tree = open(&fixture, 60);
     let cluster = cluster(2).await;
     let mut options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    options.confirm_failures = ConfirmFailures::All;
+    options.confirm_failures = ConfirmResults::All;
     options.exec.baseline = Some(Baseline {
         dir: fixture.path("old").display().to_string(),
         engine: None,

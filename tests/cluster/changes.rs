@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use flotilla_actors::RunOptions;
 use flotilla_messages::{EventKind, PeerRole, PeerUpdate, Place, Why};
-use flotilla_scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmResults;
 use serde_json::json;
 
 use crate::run::{Ran, cluster, open, options, peers};
@@ -202,7 +202,7 @@ async fn with_changed_helper(
     let cluster = cluster(2).await;
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions {
-        confirm_failures: ConfirmFailures::All,
+        confirm_failures: ConfirmResults::All,
         ..options
     };
     let files = Rc::clone(&fixture);
@@ -233,7 +233,7 @@ async fn a_failure_with_a_changed_input_counts_and_names_the_file() {
         matches!(
             event,
             EventKind::Peer(PeerUpdate {
-                part: PeerRole::Joined { .. },
+                role: PeerRole::Joined { .. },
                 ..
             })
         )
@@ -284,7 +284,7 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     let hold = fixture.path(".hold");
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions {
-        confirm_failures: ConfirmFailures::All,
+        confirm_failures: ConfirmResults::All,
         ..options
     };
     let ran = Ran::watched(options, &tree, move |event, _| {
@@ -308,7 +308,7 @@ async fn changed_after_scan(fixture: Fixture, change: fn(&Fixture)) -> Ran {
         if matches!(
             event,
             EventKind::Peer(PeerUpdate {
-                part: PeerRole::Asked,
+                role: PeerRole::Asked,
                 ..
             })
         ) {

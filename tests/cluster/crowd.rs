@@ -75,7 +75,7 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
         let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &all)));
         let ran = Ran::watched(options, &tree, move |event, stop| {
             if let EventKind::Peer(PeerUpdate {
-                part: PeerRole::Joined { .. },
+                role: PeerRole::Joined { .. },
                 ..
             }) = event
             {
@@ -90,7 +90,7 @@ async fn a_run_dials_as_many_peers_as_its_tests_keep_busy() {
             matches!(
                 event,
                 EventKind::Peer(PeerUpdate {
-                    part: PeerRole::Asked,
+                    role: PeerRole::Asked,
                     ..
                 })
             )

@@ -196,7 +196,7 @@ impl Cluster {
 
     /// Connects to a peer's Local port, as the `peerd` command does.
     pub async fn client(&self, number: usize) -> Client {
-        let address = self.peers[number].home().local_port(None);
+        let address = self.peers[number].home().local_endpoint(None);
         Client::connect(address, &self.peers[number].identity())
             .await
             .unwrap()

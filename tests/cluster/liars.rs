@@ -24,7 +24,7 @@ use flotilla_net::link::{
     listen,
 };
 use flotilla_net::trust::TrustedKeys;
-use flotilla_scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmResults;
 use flotilla_suites::Tree;
 use support::Fixture;
 
@@ -56,7 +56,7 @@ async fn ran(
     fixture: &Fixture,
     tree: &Arc<Tree>,
     manners: &[Manner],
-    confirm: ConfirmFailures,
+    confirm: ConfirmResults,
     received: &Rc<RefCell<Received>>,
 ) -> Ran {
     let mut to = peers(cluster, tree, &[]);
@@ -92,7 +92,7 @@ async fn against(manners: &[Manner], said: Option<&str>) -> Received {
         &fixture,
         &tree,
         manners,
-        ConfirmFailures::Auto,
+        ConfirmResults::Auto,
         &received,
     );
     // The local job waits until a liar has a lease. Otherwise it could finish the run before the
@@ -171,7 +171,7 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
         &fixture,
         &tree,
         &manners,
-        ConfirmFailures::Off,
+        ConfirmResults::Off,
         &Rc::default(),
     )
     .await;
@@ -199,7 +199,7 @@ async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are
         &fixture,
         &tree,
         &[Manner::Passes],
-        ConfirmFailures::Auto,
+        ConfirmResults::Auto,
         &Rc::default(),
     )
     .await;
@@ -325,7 +325,7 @@ impl Host {
         let say = |message| link.do_send(SendMessage(message));
         let news = |news: Vec<LeaseUpdate>| {
             for some in news.chunks(MAX_UPDATES_PER_BATCH) {
-                say(WorkMessage::News(some.to_vec()));
+                say(WorkMessage::Updates(some.to_vec()));
             }
         };
         let ready = || say(WorkMessage::Ready { credit: CREDIT });

@@ -46,7 +46,10 @@ async fn another_identity_is_refused_and_nothing_is_written() {
     assert!(overview.ports[3].name == "Local TCP" && overview.ports[3].refused >= 1);
     cluster.end().await;
     let nobody = Client::connect(local, &friend).await.err().unwrap();
-    assert!(matches!(nobody, ConnectError::Nobody { .. }), "{nobody}");
+    assert!(
+        matches!(nobody, ConnectError::Unreachable { .. }),
+        "{nobody}"
+    );
 }
 
 #[actix_rt::test]
@@ -275,7 +278,7 @@ async fn a_shutdown_request_reaches_the_owner_of_the_daemon() {
     let mut client = cluster.client(0).await;
     assert_eq!(client.ask(Question::Shutdown).await.unwrap(), Answer::Done);
     let daemon = cluster.peers[0].daemon.as_mut().unwrap();
-    assert_eq!(daemon.next_event().await, DaemonEvent::Asked);
+    assert_eq!(daemon.next_event().await, DaemonEvent::ShutdownRequested);
     cluster.down(0).await;
     let mut polls = Polls::new();
     loop {

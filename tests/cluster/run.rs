@@ -17,7 +17,7 @@ use flotilla_messages::{
 };
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
-use flotilla_scheduler::{ConfirmFailures, StopRequest};
+use flotilla_scheduler::{ConfirmResults, StopRequest};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Options, SelectOptions, Tree};
 use support::Fixture;
@@ -65,7 +65,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
             output_cap: 10_000,
             ..ExecSettings::default()
         },
-        confirm_failures: ConfirmFailures::Off,
+        confirm_failures: ConfirmResults::Off,
         peers: peers.map(|peers| Box::new(peers) as _),
         ..RunOptions::new(root.into(), jobs)
     }

@@ -500,7 +500,7 @@ async fn claimed_slots_are_taken_from_the_guests_and_given_back() {
                 assert_eq!(credit, 10);
                 break;
             }
-            WorkMessage::News(news) => {
+            WorkMessage::Updates(news) => {
                 let second =
                     |news: &LeaseUpdate| matches!(news, LeaseUpdate::Started { lease: 2, .. });
                 assert!(!news.iter().any(second), "two run where one slot is left");

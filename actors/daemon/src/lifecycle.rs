@@ -9,7 +9,7 @@ use flotilla_runtime::ActorDied;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DaemonEvent {
     /// A client of the Local port asked the daemon to shut down.
-    Asked,
+    ShutdownRequested,
     /// A client of the Local port asked for the cluster page.
     PageRequested,
     /// The actor with this name has died. The daemon cannot work without it.

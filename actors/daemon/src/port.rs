@@ -75,14 +75,16 @@ impl Port {
 pub struct Route(Option<Rc<dyn Fn(SocketAddr) -> SocketAddr>>);
 
 impl Route {
-    /// Creates a route that connects to `lead(address)` instead of `address`.
-    pub fn through(lead: impl Fn(SocketAddr) -> SocketAddr + 'static) -> Self {
-        Self(Some(Rc::new(lead)))
+    /// Creates a route that connects to `redirect(address)` instead of `address`.
+    pub fn through(redirect: impl Fn(SocketAddr) -> SocketAddr + 'static) -> Self {
+        Self(Some(Rc::new(redirect)))
     }
 
     /// Returns the address to connect to instead of this one.
-    pub fn lead(&self, address: SocketAddr) -> SocketAddr {
-        self.0.as_ref().map_or(address, |lead| lead(address))
+    pub fn redirect(&self, address: SocketAddr) -> SocketAddr {
+        self.0
+            .as_ref()
+            .map_or(address, |redirect| redirect(address))
     }
 }
 

@@ -203,9 +203,9 @@ impl Actor for Mortal {
 async fn the_actor_that_died_is_named() {
     let (sender, mut ended) = tokio::sync::mpsc::unbounded_channel();
     let watch = DeathWatch::new("Mortal", sender);
-    watch.send(DaemonEvent::Asked);
+    watch.send(DaemonEvent::ShutdownRequested);
     drop(Mortal(watch).start());
-    assert_eq!(ended.recv().await, Some(DaemonEvent::Asked));
+    assert_eq!(ended.recv().await, Some(DaemonEvent::ShutdownRequested));
     assert_eq!(ended.recv().await, Some(DaemonEvent::Died("Mortal")));
 }
 

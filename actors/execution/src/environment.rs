@@ -40,7 +40,7 @@ pub fn guest_environment(
     tmp: &Path,
     libraries: Option<OsString>,
     client: &[(String, String)],
-    own: &[(OsString, OsString)],
+    configured: &[(OsString, OsString)],
 ) -> (Vec<(OsString, OsString)>, Vec<String>) {
     let mut env: Vec<(OsString, OsString)> = vec![
         ("PATH".into(), "/usr/local/bin:/usr/bin:/bin".into()),
@@ -57,7 +57,7 @@ pub fn guest_environment(
             dropped.push(name.clone());
         }
     }
-    for (name, value) in own {
+    for (name, value) in configured {
         set(&mut env, name.clone(), value.clone());
     }
     (env, dropped)

@@ -155,12 +155,12 @@ impl Database {
             return Ok(None);
         }
         let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
-        let header = database.read(Header::snapshot)?;
+        let header = database.with_connection(Header::snapshot)?;
         if header.is_empty {
             return Ok(None);
         }
         header.check(path, schema)?;
-        database.read(configure_writes)?;
+        database.with_connection(configure_writes)?;
         Ok(Some(database))
     }
 
@@ -171,11 +171,13 @@ impl Database {
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
         let mut database = Self::connect(path, flags)?;
-        if database.read(Header::snapshot)?.is_empty {
+        if database.with_connection(Header::snapshot)?.is_empty {
             database.create_tables(schema)?;
         }
-        database.read(Header::snapshot)?.check(path, schema)?;
-        database.read(configure_writes)?;
+        database
+            .with_connection(Header::snapshot)?
+            .check(path, schema)?;
+        database.with_connection(configure_writes)?;
         Ok(database)
     }
 
@@ -188,7 +190,7 @@ impl Database {
         }
         let open = |flags| {
             let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY | flags)?;
-            let header = database.read(Header::snapshot)?;
+            let header = database.with_connection(Header::snapshot)?;
             Ok((database, header))
         };
         let (database, header) = match open(OpenFlags::empty()) {
@@ -211,11 +213,11 @@ impl Database {
     /// Opens a connection. If `flags` includes `SQLITE_OPEN_URI`, the file is opened as immutable.
     fn connect(path: &Path, flags: OpenFlags) -> Result<Self, DatabaseError> {
         let failed = |source| DatabaseError::from_sqlite(path, source);
-        let (mut name, guard) = checked_path(path).map_err(DatabaseError::io(path))?;
+        let (mut name, safety_flags) = checked_path(path).map_err(DatabaseError::io(path))?;
         if flags.contains(OpenFlags::SQLITE_OPEN_URI) {
-            name = immutable(&name);
+            name = immutable_uri(&name);
         }
-        let flags = flags | guard | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let flags = flags | safety_flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(name, flags).map_err(failed)?;
         connection.busy_timeout(LOCK_TIMEOUT).map_err(failed)?;
         disable_embedded_sql(&connection).map_err(failed)?;
@@ -227,7 +229,7 @@ impl Database {
 
     /// Creates the tables, unless another process has just done so.
     fn create_tables(&mut self, schema: &Schema) -> Result<(), DatabaseError> {
-        self.read(|connection| {
+        self.with_connection(|connection| {
             // Skip fsync: a new file has no data to lose, and the disk may be slow.
             connection.pragma_update(None, "synchronous", "off")?;
             // In WAL mode, readers never wait for writers. The mode is stored in the file.
@@ -244,7 +246,7 @@ impl Database {
     }
 
     /// Runs statements that need no transaction around them.
-    pub fn read<T>(
+    pub fn with_connection<T>(
         &self,
         statements: impl FnOnce(&Connection) -> rusqlite::Result<T>,
     ) -> Result<T, DatabaseError> {
@@ -257,7 +259,7 @@ impl Database {
         &mut self,
         statements: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
     ) -> Result<T, DatabaseError> {
-        self.read(|connection| {
+        self.with_connection(|connection| {
             let transaction =
                 Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
             let result = statements(&transaction)?;
@@ -348,7 +350,7 @@ fn is_permission_error(error: &rusqlite::Error) -> bool {
 }
 
 /// Returns the URI that makes SQLite open a file as immutable.
-fn immutable(path: &Path) -> PathBuf {
+fn immutable_uri(path: &Path) -> PathBuf {
     let mut uri = b"file:".to_vec();
     for &byte in path.as_os_str().as_encoded_bytes() {
         match byte {
@@ -383,9 +385,9 @@ fn retry_while_busy(mut attempt: impl FnMut() -> rusqlite::Result<()>) -> rusqli
 pub(super) fn move_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>, DatabaseError> {
     // Two processes may both detect the damage. The second must not rename the new file that the
     // first has created since.
-    let guard = with_suffix(path, ".lock");
-    let lock = open_lock_file(&guard).map_err(DatabaseError::io(&guard))?;
-    lock_with_timeout(&lock).map_err(DatabaseError::io(&guard))?;
+    let lock_path = with_suffix(path, ".lock");
+    let lock = open_lock_file(&lock_path).map_err(DatabaseError::io(&lock_path))?;
+    lock_with_timeout(&lock).map_err(DatabaseError::io(&lock_path))?;
     let suffix = match is_intact(path, schema) {
         Err(DatabaseError::Outdated { .. }) => "old",
         Ok(false) | Err(DatabaseError::Damaged { .. }) => "damaged",
@@ -440,7 +442,9 @@ fn is_intact(path: &Path, schema: &Schema) -> Result<bool, DatabaseError> {
     let check = |connection: &Connection| {
         connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
     };
-    Ok(database.read(check).is_ok_and(|result| result == "ok"))
+    Ok(database
+        .with_connection(check)
+        .is_ok_and(|result| result == "ok"))
 }
 
 fn with_suffix(path: &Path, more: &str) -> PathBuf {

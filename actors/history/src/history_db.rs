@@ -124,7 +124,7 @@ impl HistoryDb {
     pub fn set_engine(&mut self, engine: &EngineFiles) -> Result<(), DatabaseError> {
         self.build = self
             .database
-            .read(|connection| engine_digest(connection, engine))?;
+            .with_connection(|connection| engine_digest(connection, engine))?;
         Ok(())
     }
 
@@ -132,7 +132,7 @@ impl HistoryDb {
     /// complete. Waits for the disk, but not for other processes: the last one to finish does the
     /// checkpoint.
     pub fn checkpoint(self) -> Result<(), DatabaseError> {
-        self.database.read(|connection| {
+        self.database.with_connection(|connection| {
             if connection.total_changes() == 0 {
                 return Ok(());
             }
@@ -147,7 +147,7 @@ impl HistoryDb {
         &self,
         should_continue: &dyn Fn() -> bool,
     ) -> Result<LastResults, DatabaseError> {
-        self.database.read(|connection| {
+        self.database.with_connection(|connection| {
             let sql = format!(
                 "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change,
                      CASE WHEN flaky_last OR NOT as_expected THEN (SELECT id FROM tests WHERE key = test) END
@@ -181,9 +181,8 @@ impl HistoryDb {
         let ordered = by_key(verdicts, |verdict| &verdict.id);
         self.database.write(|transaction| {
             let configuration = configuration_id(transaction, &self.configuration)?;
-            let any_unrun = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
-            let any_unrun: bool =
-                transaction.query_row(any_unrun, [configuration], |row| row.get(0))?;
+            let sql = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
+            let any_unrun: bool = transaction.query_row(sql, [configuration], |row| row.get(0))?;
             let mut delete_unrun =
                 transaction.prepare("DELETE FROM unrun WHERE configuration = ?1 AND test = ?2")?;
             let mut select_result = transaction.prepare(SELECT_RESULT)?;
@@ -278,24 +277,24 @@ impl HistoryDb {
     /// Deletes tests, in all configurations, that have not run on any of the last 90 days with
     /// runs. Does so at most once a day, and returns whether a prune was due.
     pub fn prune(&mut self, now: u64) -> Result<bool, DatabaseError> {
-        let last = "SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1";
+        let sql = "SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1";
         let last: i64 = self
             .database
-            .read(|connection| connection.query_row(last, [], |row| row.get(0)))?;
+            .with_connection(|connection| connection.query_row(sql, [], |row| row.get(0)))?;
         // A clock that was temporarily ahead must not postpone pruning indefinitely.
         if last > now.saturating_sub(PRUNE_INTERVAL).cast_signed() && last <= now.cast_signed() {
             return Ok(false);
         }
         self.database.write(|transaction| {
             transaction.execute("INSERT INTO upkeep VALUES (?1)", [now.cast_signed()])?;
-            let old_days = "DELETE FROM upkeep WHERE rowid < last_insert_rowid() - ?1";
-            if transaction.execute(old_days, [RETENTION_DAYS])? == 0 {
+            let delete_old_days = "DELETE FROM upkeep WHERE rowid < last_insert_rowid() - ?1";
+            if transaction.execute(delete_old_days, [RETENTION_DAYS])? == 0 {
                 return Ok(true);
             }
             let oldest: i64 = transaction.query_row("SELECT min(pruned) FROM upkeep", [], |row| row.get(0))?;
-            let gone = transaction.execute("DELETE FROM results WHERE last_run < ?1", [oldest])?
+            let removed = transaction.execute("DELETE FROM results WHERE last_run < ?1", [oldest])?
                 + transaction.execute("DELETE FROM unrun WHERE since < ?1", [oldest])?;
-            if gone > 0 {
+            if removed > 0 {
                 transaction.execute_batch(
                     "DELETE FROM tests
                      WHERE key NOT IN (SELECT test FROM results) AND key NOT IN (SELECT test FROM unrun);
@@ -304,7 +303,7 @@ impl HistoryDb {
                      WHERE id NOT IN (SELECT configuration FROM results)
                        AND id NOT IN (SELECT configuration FROM unrun);",
                 )?;
-                log::info!("removed {gone} results of tests that have not run for 90 days");
+                log::info!("removed {removed} results of tests that have not run for 90 days");
             }
             Ok(true)
         })
@@ -317,7 +316,7 @@ impl HistoryDb {
     pub fn record(&self, id: &str) -> Result<Option<Record>, DatabaseError> {
         let sql = format!("SELECT * FROM results WHERE {IN_CONFIGURATION} AND test = ?2");
         let key = history_key(id).cast_signed();
-        self.database.read(|connection| {
+        self.database.with_connection(|connection| {
             connection
                 .query_row(&sql, params![self.configuration, key], read_record)
                 .optional()
@@ -327,7 +326,7 @@ impl HistoryDb {
     /// Simulates a full disk by preventing the file from growing.
     pub fn fill_disk(&self) {
         self.database
-            .read(|connection| connection.pragma_update(None, "max_page_count", 1))
+            .with_connection(|connection| connection.pragma_update(None, "max_page_count", 1))
             .unwrap();
     }
 }
@@ -356,9 +355,9 @@ fn engine_digest(connection: &Connection, engine: &EngineFiles) -> rusqlite::Res
         return Ok(0);
     }
     let stamp = engine.change_stamp().map(u64::cast_signed);
-    let known = "SELECT digest FROM engines WHERE stamp = ?1";
-    let known = connection.query_row(known, [stamp], |row| row.get::<_, i64>(0));
-    if let Some(digest) = known.optional()? {
+    let sql = "SELECT digest FROM engines WHERE stamp = ?1";
+    let cached = connection.query_row(sql, [stamp], |row| row.get::<_, i64>(0));
+    if let Some(digest) = cached.optional()? {
         return Ok(digest.cast_unsigned());
     }
     let digest = match engine.digest() {
@@ -413,7 +412,7 @@ impl HistoryReader {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn configurations(&self) -> Result<Vec<String>, DatabaseError> {
-        self.0.read(|connection| {
+        self.0.with_connection(|connection| {
             let mut names = connection.prepare("SELECT name FROM configurations ORDER BY name")?;
             names.query_map([], |row| row.get(0))?.collect()
         })
@@ -428,7 +427,7 @@ impl HistoryReader {
         configuration: &str,
         mut wanted: impl FnMut(&TestHistory) -> bool,
     ) -> Result<Vec<TestHistory>, DatabaseError> {
-        self.0.read(|connection| {
+        self.0.with_connection(|connection| {
             let mut statement = connection.prepare(&format!(
                 "SELECT results.*, tests.id, tests.variation FROM results JOIN tests ON tests.key = results.test
                  WHERE {IN_CONFIGURATION}"
@@ -455,7 +454,7 @@ impl HistoryReader {
     /// # Errors
     /// [`DatabaseError`] if the file cannot be read.
     pub fn unrun(&self, configuration: &str) -> Result<Vec<String>, DatabaseError> {
-        self.0.read(|connection| {
+        self.0.with_connection(|connection| {
             let sql = format!("SELECT tests.id FROM unrun JOIN tests ON tests.key = unrun.test WHERE {IN_CONFIGURATION}");
             let mut ids = connection.prepare(&sql)?;
             ids.query_map([configuration], |row| row.get(0))?.collect()

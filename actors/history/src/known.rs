@@ -40,8 +40,8 @@ pub struct KnownResults(Arc<Shared>);
 struct Shared {
     results: OnceLock<LastResults>,
     /// Whether loading has finished or failed.
-    read: Mutex<bool>,
-    was_read: Condvar,
+    is_loaded: Mutex<bool>,
+    loaded: Condvar,
     /// Whether loading was cancelled because the results are no longer needed.
     stopped: AtomicBool,
 }
@@ -51,17 +51,17 @@ impl KnownResults {
     pub(super) fn set(&self, results: LastResults) {
         // This is called once per run, so the cell is still empty.
         let _ = self.0.results.set(results);
-        *flotilla_os::lock(&self.0.read) = true;
-        self.0.was_read.notify_all();
+        *flotilla_os::lock(&self.0.is_loaded) = true;
+        self.0.loaded.notify_all();
     }
 
     /// Waits up to `timeout` for the results to load. Returns whether they have.
     pub fn wait(&self, timeout: Duration) -> bool {
-        let read = flotilla_os::lock(&self.0.read);
+        let is_loaded = flotilla_os::lock(&self.0.is_loaded);
         let waited = self
             .0
-            .was_read
-            .wait_timeout_while(read, timeout, |read| !*read);
+            .loaded
+            .wait_timeout_while(is_loaded, timeout, |is_loaded| !*is_loaded);
         *waited.unwrap_or_else(PoisonError::into_inner).0
     }
 

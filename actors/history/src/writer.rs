@@ -38,9 +38,9 @@ type ListUnrun = Box<dyn FnOnce() -> Vec<UnrunTest> + Send>;
 type FindUnrun = dyn Fn(&RunEnd) -> Option<ListUnrun>;
 
 enum WriterRequest {
-    Note(Vec<PendingVerdict>),
+    Record(Vec<PendingVerdict>),
     /// The run stopped before reaching these tests.
-    NoteUnrun(ListUnrun),
+    RecordUnrun(ListUnrun),
     /// The verdicts of the tests with these keys may be wrong.
     Forget(Vec<u64>),
     /// The run's unexpected results were accepted as the new expectations.
@@ -56,7 +56,7 @@ pub struct HistoryWriter {
     /// Receives the thread's notices once it has written all verdicts.
     notices: Receiver<Vec<String>>,
     /// Whether any verdict was recorded, in which case the file must be written.
-    noted: Arc<AtomicBool>,
+    has_recorded: Arc<AtomicBool>,
 }
 
 impl HistoryWriter {
@@ -86,7 +86,7 @@ impl HistoryWriter {
             known,
             requests,
             notices,
-            noted: Arc::default(),
+            has_recorded: Arc::default(),
         })
     }
 
@@ -102,12 +102,12 @@ impl HistoryWriter {
             shared_name: Box::new(shared_name),
             requests: self.requests.clone(),
             known: self.known.clone(),
-            any: Arc::clone(&self.noted),
-            noted: Vec::new(),
+            has_recorded: Arc::clone(&self.has_recorded),
+            batch: Vec::new(),
             from_peers: Vec::new(),
             unrun: Box::new(|_| None),
             since: None,
-            all: 0,
+            verdict_count: 0,
             rewrites_expected: false,
         }
     }
@@ -127,7 +127,7 @@ impl HistoryWriter {
         self.known.stop_reading();
         // This fails only if the thread has died; then there is nothing to wait for.
         let _ = self.requests.send(WriterRequest::End);
-        if !self.noted.load(Ordering::Relaxed) {
+        if !self.has_recorded.load(Ordering::Relaxed) {
             return self
                 .notices
                 .recv_timeout(EMPTY_RUN_TIMEOUT)
@@ -157,14 +157,14 @@ pub struct Recorder {
     shared_name: Box<dyn Fn(&TestName) -> TestName>,
     requests: Sender<WriterRequest>,
     known: KnownResults,
-    any: Arc<AtomicBool>,
-    noted: Vec<PendingVerdict>,
+    has_recorded: Arc<AtomicBool>,
+    batch: Vec<PendingVerdict>,
     /// The keys of the tests whose verdicts came from other machines.
     from_peers: Vec<u64>,
     unrun: Box<FindUnrun>,
     /// When the batch's first verdict was recorded, relative to the start of the run.
     since: Option<Duration>,
-    all: u64,
+    verdict_count: u64,
     rewrites_expected: bool,
 }
 
@@ -190,11 +190,11 @@ impl Recorder {
 
     fn flush(&mut self) {
         self.since = None;
-        if !self.noted.is_empty() {
+        if !self.batch.is_empty() {
             // This fails only if the thread has died; `HistoryWriter::end` reports that.
             let _ = self
                 .requests
-                .send(WriterRequest::Note(std::mem::take(&mut self.noted)));
+                .send(WriterRequest::Record(std::mem::take(&mut self.batch)));
         }
     }
 }
@@ -208,8 +208,8 @@ impl Reporter for Recorder {
             // longer.
             EventKind::Finished(report) if report.is_warm() => {}
             EventKind::Finished(report) => {
-                self.all += 1;
-                self.any.store(true, Ordering::Relaxed);
+                self.verdict_count += 1;
+                self.has_recorded.store(true, Ordering::Relaxed);
                 let verdict =
                     NewVerdict::from_report(report, (self.shared_name)(&report.name).variation());
                 if report.place.peer().is_some() {
@@ -219,10 +219,10 @@ impl Reporter for Recorder {
                     .case
                     .as_ref()
                     .filter(|case| !(self.rewrites_expected && case.expected_file.is_some()));
-                self.noted.push((verdict, case.map(TestContent::new)));
+                self.batch.push((verdict, case.map(TestContent::new)));
                 let since = *self.since.get_or_insert(event.elapsed);
-                if self.noted.len() >= BATCH_SIZE
-                    || (self.all.is_multiple_of(64)
+                if self.batch.len() >= BATCH_SIZE
+                    || (self.verdict_count.is_multiple_of(64)
                         && event.elapsed.saturating_sub(since) >= FLUSH_INTERVAL)
                 {
                     self.flush();
@@ -236,8 +236,8 @@ impl Reporter for Recorder {
                     let _ = self.requests.send(WriterRequest::Forget(keys));
                 }
                 if let Some(list) = (self.unrun)(end) {
-                    self.any.store(true, Ordering::Relaxed);
-                    let _ = self.requests.send(WriterRequest::NoteUnrun(list));
+                    self.has_recorded.store(true, Ordering::Relaxed);
+                    let _ = self.requests.send(WriterRequest::RecordUnrun(list));
                 }
             }
             _ => {}
@@ -278,7 +278,7 @@ struct HistoryThread {
     /// Number of verdicts that did not fit in `waiting`.
     lost: u64,
     /// When the file was last found locked.
-    locked: Option<Instant>,
+    locked_at: Option<Instant>,
     /// Whether writing has been abandoned.
     given_up: bool,
     notices: Vec<String>,
@@ -299,7 +299,7 @@ impl HistoryThread {
             unexpected: Vec::new(),
             accepted: Vec::new(),
             lost: 0,
-            locked: None,
+            locked_at: None,
             given_up: false,
             notices: Vec::new(),
         }
@@ -314,14 +314,14 @@ impl HistoryThread {
         known.set(self.read(known));
         loop {
             match requests.recv() {
-                Ok(WriterRequest::Note(noted)) => self.note(noted),
-                Ok(WriterRequest::NoteUnrun(list)) => self.unrun.extend(list()),
+                Ok(WriterRequest::Record(batch)) => self.record(batch),
+                Ok(WriterRequest::RecordUnrun(list)) => self.unrun.extend(list()),
                 Ok(WriterRequest::Forget(keys)) => self.invalid = keys,
                 Ok(WriterRequest::Accept) => self.accepted.append(&mut self.unexpected),
                 Ok(WriterRequest::End) | Err(_) => break,
             }
         }
-        if let Err(error) = self.write().and_then(|()| self.write_unrun()) {
+        if let Err(error) = self.write().and_then(|()| self.write_corrections()) {
             self.notices
                 .push(format!("results are not saved in the history: {error}"));
         }
@@ -389,36 +389,36 @@ impl HistoryThread {
         }
     }
 
-    fn note(&mut self, noted: Vec<PendingVerdict>) {
+    fn record(&mut self, batch: Vec<PendingVerdict>) {
         let digests = &mut self.digests;
         digests.forget();
-        let noted: Vec<NewVerdict> = noted
+        let batch: Vec<NewVerdict> = batch
             .into_iter()
-            .map(|(noted, content)| NewVerdict {
+            .map(|(verdict, content)| NewVerdict {
                 content: content.map_or(0, |content| digests.digest(&content)),
-                ..noted
+                ..verdict
             })
             .collect();
         if self.given_up {
             return;
         }
-        let unexpected = noted.iter().filter(|verdict| !verdict.result.as_expected);
+        let unexpected = batch.iter().filter(|verdict| !verdict.result.as_expected);
         self.unexpected
             .extend(unexpected.map(|verdict| history_key(&verdict.id)));
         let room = MAX_WAITING.saturating_sub(self.waiting.len());
-        self.lost += noted.len().saturating_sub(room) as u64;
-        self.waiting.extend(noted.into_iter().take(room));
+        self.lost += batch.len().saturating_sub(room) as u64;
+        self.waiting.extend(batch.into_iter().take(room));
         // Back off instead of retrying on every batch, because detecting that the file is locked is
         // slow.
         if self
-            .locked
+            .locked_at
             .is_some_and(|since| since.elapsed() < FLUSH_INTERVAL)
         {
             return;
         }
         match self.write() {
-            Ok(()) => self.locked = None,
-            Err(error) if error.is_locked() => self.locked = Some(Instant::now()),
+            Ok(()) => self.locked_at = None,
+            Err(error) if error.is_locked() => self.locked_at = Some(Instant::now()),
             Err(error) => {
                 self.given_up = true;
                 self.notices
@@ -448,7 +448,7 @@ impl HistoryThread {
 
     /// Records the tests that did not run, have no valid verdict, or were accepted. Called after
     /// all verdicts are written.
-    fn write_unrun(&mut self) -> Result<(), DatabaseError> {
+    fn write_corrections(&mut self) -> Result<(), DatabaseError> {
         if (self.unrun.is_empty() && self.invalid.is_empty() && self.accepted.is_empty())
             || self.given_up
         {
@@ -476,7 +476,7 @@ impl HistoryThread {
     /// Prunes old tests. Errors are only logged: pruning can wait for another run, and a persistent
     /// problem is reported on the next write.
     fn prune(&mut self) {
-        if self.given_up || self.locked.is_some() {
+        if self.given_up || self.locked_at.is_some() {
             return;
         }
         if let Some(db) = &mut self.db

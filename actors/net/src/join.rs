@@ -85,7 +85,7 @@ impl JoinSecret {
     /// # Errors
     /// [`SecretError`]
     pub fn find(file: Option<&Path>, variable: Option<&OsStr>) -> Result<Self, SecretError> {
-        let (text, place) = match (file, variable) {
+        let (text, origin) = match (file, variable) {
             (Some(path), _) => (read_private(path)?, path.display().to_string()),
             // CI services pass an empty variable to pull requests from forks, so treat that as
             // unset.
@@ -96,7 +96,7 @@ impl JoinSecret {
         };
         let secret = text.trim();
         if secret.chars().count() < MIN_SECRET_LENGTH {
-            return Err(SecretError::Short(place));
+            return Err(SecretError::Short(origin));
         }
         Ok(Self(secret.to_owned().into()))
     }

@@ -15,7 +15,7 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
 use bazel_remote_apis::google::protobuf;
 use flotilla_cluster::proxy::GatewayEvent;
 use flotilla_messages::Captured;
-use flotilla_messages::inputs::{Digest as OwnDigest, Directory as OwnDirectory, EntryKind};
+use flotilla_messages::inputs::{Digest as LocalDigest, Directory as LocalDirectory, EntryKind};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_store::inputs::Tree;
 use prost::Message;
@@ -45,7 +45,7 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 pub struct ActionSpec {
     pub plan: Plan,
     /// The files generated for the test, by name.
-    pub made: BTreeMap<String, Vec<u8>>,
+    pub generated_files: BTreeMap<String, Vec<u8>>,
 }
 
 /// The wrapper's results for one action.
@@ -89,8 +89,8 @@ impl Actions {
         let hash_inputs = move || {
             let mut inputs = BlobSet::default();
             let files = function.digest_files(&tree.files, cache.as_deref())?;
-            for ((own, source), digest) in tree.files.iter().zip(files.values()) {
-                inputs.insert(digest.clone(), Content::File(*own, source.clone()));
+            for ((local_digest, source), digest) in tree.files.iter().zip(files.values()) {
+                inputs.insert(digest.clone(), Content::File(*local_digest, source.clone()));
             }
             let runner = inputs.add(function, read(&program)?);
             let mut conversion = Conversion {
@@ -228,9 +228,9 @@ impl Actions {
     fn action(&self, spec: &ActionSpec, blobs: &mut BlobSet) -> Result<Action, RemoteError> {
         let mut add = |bytes: Vec<u8>| Some(blobs.add(self.server.function, bytes));
         let mut root = Directory::default();
-        if !spec.made.is_empty() {
+        if !spec.generated_files.is_empty() {
             let files = spec
-                .made
+                .generated_files
                 .iter()
                 .map(|(name, bytes)| file(name, add(bytes.clone()), false))
                 .collect();
@@ -381,20 +381,20 @@ struct Conversion<'a> {
     tree: &'a Tree,
     function: HashFunction,
     /// The server's digest of each file, keyed by our digest.
-    digests: BTreeMap<OwnDigest, Digest>,
+    digests: BTreeMap<LocalDigest, Digest>,
     /// The server's digest of each directory converted so far.
-    directories: BTreeMap<OwnDigest, Digest>,
+    directories: BTreeMap<LocalDigest, Digest>,
     blobs: &'a mut BlobSet,
 }
 
 impl Conversion<'_> {
-    fn directory(&mut self, own: OwnDigest) -> Result<Digest, RemoteError> {
-        if let Some(done) = self.directories.get(&own) {
+    fn directory(&mut self, local_digest: LocalDigest) -> Result<Digest, RemoteError> {
+        if let Some(done) = self.directories.get(&local_digest) {
             return Ok(done.clone());
         }
-        let blob = self.tree.directories.get(&own);
+        let blob = self.tree.directories.get(&local_digest);
         let blob = blob.ok_or_else(|| internal("a directory is missing"))?;
-        let entries = OwnDirectory::decode(blob).map_err(internal)?;
+        let entries = LocalDirectory::decode(blob).map_err(internal)?;
         let mut directory = Directory::default();
         // Both formats sort entries bytewise, so the order carries over.
         for entry in entries.entries() {
@@ -423,7 +423,7 @@ impl Conversion<'_> {
             }
         }
         let digest = self.blobs.add(self.function, directory.encode_to_vec());
-        self.directories.insert(own, digest.clone());
+        self.directories.insert(local_digest, digest.clone());
         Ok(digest)
     }
 }

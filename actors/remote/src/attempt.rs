@@ -151,14 +151,14 @@ impl Attempts {
     ) -> Result<(), RemoteError> {
         let spec = self
             .planner
-            .test(&smoke_test.beside(case))
+            .test(&smoke_test.case_like(case))
             .map_err(|error| RemoteError::Failed(error.to_string()))?;
         // The run must not mistake the start of the smoke test for the start of the test.
         let silent = Watch {
             executing: &|| (),
             ..*watch
         };
-        let output = self.last_step(case, &spec, false, &silent).await?;
+        let output = self.main_step_output(case, &spec, false, &silent).await?;
         match smoke_test_failure(smoke_test, &output) {
             Some(why) => Err(RemoteError::Refused(format!(
                 "{}: {why}",
@@ -179,7 +179,9 @@ impl Attempts {
         let mut judging = Judging::new(&case.judge, expected);
         let mut may_be_cached = true;
         let (mut output, judgement) = loop {
-            let output = self.last_step(case, spec, may_be_cached, watch).await?;
+            let output = self
+                .main_step_output(case, spec, may_be_cached, watch)
+                .await?;
             may_be_cached = false;
             let judgement = judging.judge(&output, &RegexCache::default());
             // The wrapper always exits with code 0, so the cache also holds failures. Only a cached
@@ -222,7 +224,7 @@ impl Attempts {
 
     /// Returns the output of the test's main command. As on a peer, a failed setup command is an
     /// executor error.
-    async fn last_step(
+    async fn main_step_output(
         &self,
         case: &TestCase,
         spec: &ActionSpec,
@@ -232,7 +234,7 @@ impl Attempts {
         let (step, output) = self.output(spec, may_be_cached, watch).await?;
         match &case.setup {
             Some(_) if step == 0 && output.cached => {
-                Box::pin(self.last_step(case, spec, false, watch)).await
+                Box::pin(self.main_step_output(case, spec, false, watch)).await
             }
             Some(setup) if step == 0 => Err(RemoteError::Failed(
                 SetupError::from_output(setup, &output).to_string(),

@@ -13,7 +13,7 @@ use bazel_remote_apis::build::bazel::remote::execution::v2::{
 };
 use bazel_remote_apis::google::bytestream::byte_stream_client::ByteStreamClient;
 use bazel_remote_apis::google::bytestream::{ReadRequest, WriteRequest};
-use flotilla_messages::inputs::Digest as OwnDigest;
+use flotilla_messages::inputs::Digest as LocalDigest;
 use flotilla_store::inputs::Source;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
@@ -39,7 +39,7 @@ const MIN_RATE: u64 = 10_000;
 pub enum Content {
     Bytes(Vec<u8>),
     /// A file that had this digest when it was scanned.
-    File(OwnDigest, Source),
+    File(LocalDigest, Source),
 }
 
 /// A set of blobs, keyed by hash.
@@ -100,7 +100,9 @@ impl<'a> Pieces<'a> {
                     ..
                 },
             ) => Self::Bytes(bytes),
-            Content::File(own, source) => Self::File(Box::new(CheckedFile::open(*own, source)?)),
+            Content::File(local_digest, source) => {
+                Self::File(Box::new(CheckedFile::open(*local_digest, source)?))
+            }
         })
     }
 
@@ -149,14 +151,14 @@ impl Server {
         for item in items {
             let needed = size(&item).saturating_add(OVERHEAD);
             match batches.last_mut() {
-                _ if needed > self.batch => large.push(item),
+                _ if needed > self.max_batch_bytes => large.push(item),
                 Some(batch) if needed <= room => {
                     batch.push(item);
                     room -= needed;
                 }
                 _ => {
                     batches.push(vec![item]);
-                    room = self.batch - needed;
+                    room = self.max_batch_bytes - needed;
                 }
             }
         }
@@ -198,7 +200,7 @@ impl Server {
             stream::iter(&batches)
                 .map(Ok)
                 .try_for_each_concurrent(MAX_CONCURRENT, |batch| {
-                    with_retries(timeout_for(self.batch), move || {
+                    with_retries(timeout_for(self.max_batch_bytes), move || {
                         self.upload_batch(batch, progress)
                     })
                 });
@@ -338,7 +340,10 @@ impl Server {
         let mut found = Vec::new();
         for batch in batches {
             found.extend(
-                with_retries(timeout_for(self.batch), || self.download_batch(&batch)).await?,
+                with_retries(timeout_for(self.max_batch_bytes), || {
+                    self.download_batch(&batch)
+                })
+                .await?,
             );
         }
         for digest in large {
@@ -383,7 +388,7 @@ impl Server {
             check(answer.status)?;
             contents.push(match compressor {
                 compressor::Value::Zstd => {
-                    zstd::bulk::decompress(&answer.data, self.batch).map_err(failed)?
+                    zstd::bulk::decompress(&answer.data, self.max_batch_bytes).map_err(failed)?
                 }
                 _ => answer.data,
             });

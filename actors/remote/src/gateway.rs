@@ -90,12 +90,12 @@ fn worker_program(settings: &RemoteSettings, engine: &Engine) -> Result<PathBuf,
         }
         _ => own_platform(),
     };
-    let own = settings
+    let current_program = settings
         .builtin
         .first()
         .map(PathBuf::from)
         .unwrap_or_default();
-    program_for(&platform, &own, settings.binaries.as_deref()).map_err(|error| {
+    program_for(&platform, &current_program, settings.binaries.as_deref()).map_err(|error| {
         RemoteError::Refused(format!(
             "its workers need a runner for the engine's platform: {error}"
         ))
@@ -132,14 +132,17 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
     // A server queues an action forever if no worker matches its platform. That is
     // indistinguishable from a busy server, so the probe keeps waiting and the user is notified
     // once.
-    let is_taken = Cell::new(false);
-    let taken = || is_taken.set(true);
-    let probed = cancellable(&attempts, until_done(&mut orders), &taken, async |watch| {
-        attempts.probe(watch).await
-    });
+    let has_started = Cell::new(false);
+    let on_executing = || has_started.set(true);
+    let probed = cancellable(
+        &attempts,
+        until_done(&mut orders),
+        &on_executing,
+        async |watch| attempts.probe(watch).await,
+    );
     let explain = async {
         tokio::time::sleep(QUEUED_NOTICE_DELAY).await;
-        if !is_taken.get() {
+        if !has_started.get() {
             let text = "has not started the first action: its workers may be busy, or none matches remote.platform";
             let _ = events.send(GatewayEvent::Notice(text.into()));
         }
@@ -229,7 +232,7 @@ async fn serve_lease(
     events: &UnboundedSender<GatewayEvent>,
 ) -> Result<u64, RemoteError> {
     let report = |update| {
-        let _ = events.send(GatewayEvent::Received(WorkMessage::News(vec![update])));
+        let _ = events.send(GatewayEvent::Received(WorkMessage::Updates(vec![update])));
     };
     let arrived = Instant::now();
     let queued = Cell::new(None);
@@ -274,7 +277,7 @@ async fn cancellable<T>(
 ) -> Result<Option<T>, RemoteError> {
     let name = RefCell::default();
     let watch = Watch {
-        name: &name,
+        operation_name: &name,
         executing,
     };
     let result = tokio::select! {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bazel_remote_apis::build::bazel::remote::execution::v2::Digest;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value;
-use flotilla_messages::inputs::{Digest as OwnDigest, Hasher};
+use flotilla_messages::inputs::{Digest as LocalDigest, Hasher};
 use flotilla_os::checksummed;
 use flotilla_store::inputs::{SendError, Source};
 use rayon::prelude::*;
@@ -19,7 +19,7 @@ use crate::error::RemoteError;
 const MAGIC: checksummed::Magic = *b"FLHASH\0\x01";
 /// The cache is reset to the current files once it holds this many more entries than there are
 /// files.
-const MAX_OTHERS: usize = 200_000;
+const MAX_EXTRA_ENTRIES: usize = 200_000;
 
 /// A digest function that this client supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl HashFunction {
                 hasher.update(bytes);
                 hexadecimal(hasher)
             }
-            None => OwnDigest::from_content(bytes).to_string(),
+            None => LocalDigest::from_content(bytes).to_string(),
         };
         Digest {
             hash,
@@ -74,9 +74,9 @@ impl HashFunction {
     /// Only reads files that are missing from the cache in `dir`.
     pub fn digest_files(
         self,
-        files: &BTreeMap<OwnDigest, Source>,
+        files: &BTreeMap<LocalDigest, Source>,
         dir: Option<&Path>,
-    ) -> Result<BTreeMap<OwnDigest, Digest>, RemoteError> {
+    ) -> Result<BTreeMap<LocalDigest, Digest>, RemoteError> {
         // The cache is keyed by content, so it is never stale. BLAKE3 needs no cache, because our
         // digests are already BLAKE3.
         let cache = match dir {
@@ -85,31 +85,31 @@ impl HashFunction {
             }
             _ => None,
         };
-        let mut known = cache
+        let mut cached_hashes = cache
             .as_deref()
             .map(|path| self.load(path))
             .unwrap_or_default();
-        let hashed = files.par_iter().map(|(own, source)| {
-            let hash = match known.get(&own.to_string()) {
+        let hashed = files.par_iter().map(|(local_digest, source)| {
+            let hash = match cached_hashes.get(&local_digest.to_string()) {
                 Some(hash) => hash.clone(),
-                None => self.hash_file(*own, source)?,
+                None => self.hash_file(*local_digest, source)?,
             };
             let size_bytes = source.size as i64;
-            Ok((*own, Digest { hash, size_bytes }))
+            Ok((*local_digest, Digest { hash, size_bytes }))
         });
-        let digests: BTreeMap<OwnDigest, Digest> = hashed.collect::<Result<_, SendError>>()?;
+        let digests: BTreeMap<LocalDigest, Digest> = hashed.collect::<Result<_, SendError>>()?;
         if let Some(path) = cache
             && digests
                 .keys()
-                .any(|own| !known.contains_key(&own.to_string()))
+                .any(|local_digest| !cached_hashes.contains_key(&local_digest.to_string()))
         {
-            if known.len() >= MAX_OTHERS + files.len() {
-                known.clear();
+            if cached_hashes.len() >= MAX_EXTRA_ENTRIES + files.len() {
+                cached_hashes.clear();
             }
-            for (own, digest) in &digests {
-                known.insert(own.to_string(), digest.hash.clone());
+            for (local_digest, digest) in &digests {
+                cached_hashes.insert(local_digest.to_string(), digest.hash.clone());
             }
-            if let Err(error) = save(&path, &known) {
+            if let Err(error) = save(&path, &cached_hashes) {
                 log::warn!(
                     "the next run will read all inputs again: cannot write {}: {error}",
                     path.display()
@@ -128,18 +128,18 @@ impl HashFunction {
             .lines()
             .filter_map(|line| line.split_once(' '))
             .filter(|(_, hash)| hash.len() == length)
-            .map(|(own, hash)| (own.into(), hash.into()))
+            .map(|(local_digest, hash)| (local_digest.into(), hash.into()))
             .collect()
     }
 
-    fn hash_file(self, own: OwnDigest, source: &Source) -> Result<String, SendError> {
+    fn hash_file(self, local_digest: LocalDigest, source: &Source) -> Result<String, SendError> {
         let Some(mut hasher) = self.hasher() else {
-            return Ok(own.to_string());
+            return Ok(local_digest.to_string());
         };
         match &source.content {
             Some(content) => hasher.update(content),
             None => {
-                let mut file = CheckedFile::open(own, source)?;
+                let mut file = CheckedFile::open(local_digest, source)?;
                 while let Some(piece) = file.next(256 << 10)? {
                     hasher.update(&piece);
                 }
@@ -157,7 +157,9 @@ fn hexadecimal(mut hasher: Box<dyn DynDigest>) -> String {
 }
 
 fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
-    let lines = hashes.iter().map(|(own, hash)| format!("{own} {hash}\n"));
+    let lines = hashes
+        .iter()
+        .map(|(local_digest, hash)| format!("{local_digest} {hash}\n"));
     flotilla_os::create_dirs(path.parent().unwrap_or(path))?;
     checksummed::write(path, &MAGIC, lines.collect::<String>().as_bytes())?;
     Ok(())
@@ -169,11 +171,11 @@ pub struct CheckedFile {
     path: PathBuf,
     left: u64,
     hasher: Hasher,
-    own: OwnDigest,
+    local_digest: LocalDigest,
 }
 
 impl CheckedFile {
-    pub fn open(own: OwnDigest, source: &Source) -> Result<Self, SendError> {
+    pub fn open(local_digest: LocalDigest, source: &Source) -> Result<Self, SendError> {
         let path = source.path.clone();
         let file = flotilla_os::open(&path).map_err(|source| SendError::Io {
             path: path.clone(),
@@ -184,7 +186,7 @@ impl CheckedFile {
             path,
             left: source.size,
             hasher: Hasher::new(),
-            own,
+            local_digest,
         })
     }
 
@@ -205,7 +207,7 @@ impl CheckedFile {
             })?;
         self.hasher.update(&piece);
         self.left -= piece.len() as u64;
-        if self.left == 0 && self.hasher.digest() != self.own {
+        if self.left == 0 && self.hasher.digest() != self.local_digest {
             return Err(SendError::Changed(self.path.clone()));
         }
         Ok(Some(piece))
@@ -224,7 +226,7 @@ mod tests {
         let sha256 = HashFunction(Value::Sha256);
         let path = dir.path().join("file");
         let files = BTreeMap::from([(
-            OwnDigest::from_content(b"abc"),
+            LocalDigest::from_content(b"abc"),
             Source {
                 path: path.clone(),
                 size: 3,

@@ -4,7 +4,7 @@
 //! ```text
 //!  PeerProxy ──Assign──▶ gateway ──▶ attempt ──Plan──▶ action ──Execute──▶ server ──▶ wrapper ──▶ test
 //!      ▲                               │  ▲                                              │
-//!      └─────────────News──────────────┘  └────────────── report, stdout, stderr ────────┘
+//!      └───────────Updates─────────────┘  └────────────── report, stdout, stderr ────────┘
 //! ```
 //!
 //! Tests are judged locally, by the usual judges. A server-side problem never becomes a test's

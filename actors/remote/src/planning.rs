@@ -116,14 +116,14 @@ impl Planner {
         };
         ActionSpec {
             plan,
-            made: BTreeMap::new(),
+            generated_files: BTreeMap::new(),
         }
     }
 
     /// Returns the action for a test. Its setup command runs as the first step, because actions
     /// cannot see each other's effects.
     pub fn test(&self, case: &TestCase) -> Result<ActionSpec, AssembleError> {
-        let mut made = BTreeMap::new();
+        let mut generated_files = BTreeMap::new();
         let mut links = Vec::new();
         if let Some(recipe) = &case.recipe {
             // The generated file refers to its parts by their paths in the action, but they are
@@ -138,9 +138,9 @@ impl Planner {
                     path: here(&error.path),
                     source: error.source,
                 })?;
-            made.insert(COMPILED_NAME.into(), assembled.file);
+            generated_files.insert(COMPILED_NAME.into(), assembled.file);
             if let Some(harness) = assembled.harness {
-                made.insert(text(harness_path(Path::new(COMPILED_NAME))), harness);
+                generated_files.insert(text(harness_path(Path::new(COMPILED_NAME))), harness);
             }
             links.extend(recipe.beside.iter().map(|path| self.tree.join(path)));
         }
@@ -160,7 +160,10 @@ impl Planner {
             links,
             steps,
         };
-        Ok(ActionSpec { plan, made })
+        Ok(ActionSpec {
+            plan,
+            generated_files,
+        })
     }
 
     fn step(&self, case: &TestCase) -> Step {
@@ -182,10 +185,14 @@ impl Planner {
         }
     }
 
-    fn env(&self, own: &BTreeMap<String, String>, unset: &[String]) -> BTreeMap<String, String> {
+    fn env(
+        &self,
+        overrides: &BTreeMap<String, String>,
+        unset: &[String],
+    ) -> BTreeMap<String, String> {
         let mut env = self.env.clone();
         env.retain(|name, _| !unset.contains(name));
-        env.extend(own.clone());
+        env.extend(overrides.clone());
         env
     }
 

@@ -47,7 +47,7 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Lets the caller observe an execution in progress.
 pub struct Watch<'a> {
     /// The name of the operation until it is done, for [`Server::cancel`].
-    pub name: &'a RefCell<Option<String>>,
+    pub operation_name: &'a RefCell<Option<String>>,
     /// Called whenever the server reports that a worker is executing the action.
     pub executing: &'a dyn Fn(),
 }
@@ -58,7 +58,7 @@ pub struct Server {
     pub instance: String,
     pub function: HashFunction,
     /// The maximum size of a batch in bytes.
-    pub batch: usize,
+    pub max_batch_bytes: usize,
     /// Whether ByteStream supports zstd.
     pub compresses_streams: bool,
     /// Whether batches may be uploaded with zstd.
@@ -76,7 +76,7 @@ impl Server {
             channel,
             instance: settings.instance.clone(),
             function: HashFunction(digest_function::Value::Sha256),
-            batch: MAX_BATCH,
+            max_batch_bytes: MAX_BATCH,
             compresses_streams: false,
             compresses_batches: false,
             metadata,
@@ -134,7 +134,7 @@ impl Server {
             ))
         })?;
         if let Ok(most @ 1..) = usize::try_from(cache.max_batch_total_size_bytes) {
-            self.batch = most.min(MAX_BATCH);
+            self.max_batch_bytes = most.min(MAX_BATCH);
         }
         let zstd = i32::from(compressor::Value::Zstd);
         self.compresses_streams = cache.supported_compressors.contains(&zstd);
@@ -159,7 +159,7 @@ impl Server {
             let begun = Instant::now();
             let error = match self.follow(request, watch, &mut backoff).await {
                 Ok(result) => {
-                    watch.name.take();
+                    watch.operation_name.take();
                     return response(result);
                 }
                 Err(error) => error,
@@ -172,10 +172,10 @@ impl Server {
             // `Missing` has two meanings. If the operation has a name, the server has lost the
             // operation, and the next iteration starts a new one. Otherwise the server lacks a
             // blob, which the caller must upload.
-            let has_name = watch.name.borrow().is_some();
+            let has_name = watch.operation_name.borrow().is_some();
             if matches!(error, RemoteError::Missing(_)) && has_name && forgotten < MAX_FORGOTTEN {
                 log::debug!("executing an action again, because the server has forgotten it");
-                watch.name.take();
+                watch.operation_name.take();
                 forgotten += 1;
             } else {
                 backoff.after(error).await?;
@@ -192,7 +192,7 @@ impl Server {
     ) -> Result<Option<operation::Result>, RemoteError> {
         let mut client =
             ExecutionClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE);
-        let name = watch.name.borrow().clone();
+        let name = watch.operation_name.borrow().clone();
         let stream = match name {
             Some(name) => {
                 client
@@ -215,7 +215,7 @@ impl Server {
             // Proxies may close a stream at any time, so reset the backoff on every response: it
             // shows that the server is alive. `peer-timeout` bounds the overall wait.
             *backoff = Backoff::default();
-            watch.name.replace(Some(name));
+            watch.operation_name.replace(Some(name));
             let metadata =
                 metadata.and_then(|any| ExecuteOperationMetadata::decode(&*any.value).ok());
             if metadata

@@ -128,11 +128,11 @@ impl Report {
     }
 }
 
-/// Runs the wrapper in an action's input root. `words` are the arguments after [`OPTION`]. The
+/// Runs the wrapper in an action's input root. `args` are the arguments after [`OPTION`]. The
 /// program must also handle [`preparation::OPTION`](flotilla_os::process::preparation::OPTION).
 /// Fails only if no report can be written, in which case the reason is printed to standard error.
-pub fn main(words: &[OsString]) -> ExitCode {
-    let result = match words {
+pub fn main(args: &[OsString]) -> ExitCode {
+    let result = match args {
         [first, run] if first == REAPER => return reaper::main(&run.to_string_lossy()),
         [] => Err(io::Error::other("only `runner --remote` uses this option")),
         plan => run_action(&plan.join(OsStr::new("")).to_string_lossy()),
@@ -231,17 +231,17 @@ impl Wrapper {
     /// Populates the temporary directory. Generated files are copied there so that [`ROOT`] can be
     /// substituted in them.
     fn lay_out(&self, plan: &Plan, root: &str) -> io::Result<()> {
-        let made = self.tmp.join(GENERATED);
-        fs::create_dir(&made)?;
+        let generated_dir = self.tmp.join(GENERATED);
+        fs::create_dir(&generated_dir)?;
         if fs::exists(GENERATED)? {
             for file in fs::read_dir(GENERATED)? {
                 let file = file?;
                 let content = replace(&fs::read(file.path())?, ROOT, root);
-                fs::write(made.join(file.file_name()), content)?;
+                fs::write(generated_dir.join(file.file_name()), content)?;
             }
         }
         for target in &plan.links {
-            let link = made.join(target.file_name().unwrap_or_default());
+            let link = generated_dir.join(target.file_name().unwrap_or_default());
             if link.symlink_metadata().is_ok() {
                 fs::remove_file(&link)?;
             }

@@ -21,9 +21,9 @@ const MAX_SOURCES: usize = 256;
 pub struct RateLimit {
     burst: u32,
     every: Duration,
-    passed: u32,
-    since: Option<Instant>,
-    held_back: u64,
+    tokens_used: u32,
+    last_refill: Option<Instant>,
+    suppressed: u64,
 }
 
 impl Default for RateLimit {
@@ -43,29 +43,29 @@ impl RateLimit {
         Self {
             burst,
             every,
-            passed: 0,
-            since: None,
-            held_back: 0,
+            tokens_used: 0,
+            last_refill: None,
+            suppressed: 0,
         }
     }
 
     /// Checks one event. Returns `None` if it is suppressed, and otherwise the number of events
     /// suppressed before it.
     pub fn pass(&mut self, now: Instant) -> Option<u64> {
-        let since = *self.since.get_or_insert(now);
-        let regained = now.saturating_duration_since(since).as_secs() / self.every.as_secs();
+        let last_refill = *self.last_refill.get_or_insert(now);
+        let regained = now.saturating_duration_since(last_refill).as_secs() / self.every.as_secs();
         if regained > 0 {
-            self.passed = self
-                .passed
+            self.tokens_used = self
+                .tokens_used
                 .saturating_sub(u32::try_from(regained).unwrap_or(u32::MAX));
-            self.since = Some(now);
+            self.last_refill = Some(now);
         }
-        if self.passed >= self.burst {
-            self.held_back += 1;
+        if self.tokens_used >= self.burst {
+            self.suppressed += 1;
             return None;
         }
-        self.passed += 1;
-        Some(std::mem::take(&mut self.held_back))
+        self.tokens_used += 1;
+        Some(std::mem::take(&mut self.suppressed))
     }
 }
 

@@ -138,7 +138,7 @@ pub enum AggregatorMsg {
     },
     /// A warm engine is unreliable. The first line gives the reason, and the rest gives details.
     /// The engine's tests already have verdicts and the culprit is unknown, so the whole run fails.
-    WarmDoubt(String),
+    WarmEngineUnreliable(String),
     /// The run is aborted, for this reason.
     Broken(String),
     /// No executor could finish a test, so it is an infrastructure error and has no verdict.

@@ -55,7 +55,7 @@ pub struct WatchOptions {
     /// The file that caches engine digests between runs.
     pub cache: Option<PathBuf>,
     /// Whether the run continues if an engine changes.
-    pub allow: bool,
+    pub allow_engine_changes: bool,
 }
 
 /// The watched files that a scan found to be changed or deleted. Cheap to clone.
@@ -66,7 +66,7 @@ pub struct SentChanges(Arc<HashSet<PathBuf>>);
 pub struct InputWatch {
     root: PathBuf,
     builtin: PathBuf,
-    allow: bool,
+    allow_engine_changes: bool,
     cases: Arc<dyn Cases>,
     engines: WatchedEngines,
     inputs: OnceLock<WatchedInputs>,
@@ -84,7 +84,7 @@ impl InputWatch {
             engines,
             library_path,
             cache,
-            allow,
+            allow_engine_changes,
         }: WatchOptions,
         root: PathBuf,
         builtin: PathBuf,
@@ -96,7 +96,7 @@ impl InputWatch {
         let watch = Arc::new(Self {
             root,
             builtin,
-            allow,
+            allow_engine_changes,
             cases,
             engines,
             inputs: OnceLock::new(),
@@ -109,7 +109,7 @@ impl InputWatch {
             .name("watch".into())
             .spawn(move || {
                 if let Some(watch) = weak.upgrade() {
-                    watch.engines.read(&library_path, cache.as_deref());
+                    watch.engines.find_and_hash(&library_path, cache.as_deref());
                 }
                 for turn in 0.. {
                     std::thread::park_timeout(POLL_INTERVAL);
@@ -144,7 +144,7 @@ impl InputWatch {
             let Some(file) = engines.get(scanned.path.as_os_str()) else {
                 return true;
             };
-            if self.engine_has_changed(file, NOW) && file.original() != Some(scanned.digest) {
+            if self.detect_engine_change(file, NOW) && file.original() != Some(scanned.digest) {
                 changed.insert(file.path().to_owned());
             }
             false
@@ -161,7 +161,7 @@ impl InputWatch {
     /// have to wait for it.
     pub fn index_inputs(&self) {
         if let Some(inputs) = self.inputs.get() {
-            inputs.numbers();
+            inputs.indices();
         }
     }
 
@@ -182,9 +182,9 @@ impl InputWatch {
         let case = result.case();
         let mut changed: Vec<_> = self
             .engine_files(case)
-            .filter(|file| self.engine_has_changed(file, since))
+            .filter(|file| self.detect_engine_change(file, since))
             .collect();
-        if !changed.is_empty() && !self.allow {
+        if !changed.is_empty() && !self.allow_engine_changes {
             *result = LeaseResult::Withdrawn;
             return;
         }
@@ -201,13 +201,13 @@ impl InputWatch {
             let may_be_output = |file: &WatchedFile| {
                 !is_script(file.path())
                     && named()
-                        .filter_map(|place| inputs.get(place))
+                        .filter_map(|path| inputs.get(path))
                         .all(|named| named.path() != file.path())
                     && file.was_written(since.saturating_sub(START_MARGIN))
             };
             let used = inputs.used(named()).into_iter();
             changed.extend(
-                used.filter(|file| self.input_has_changed(file, since) && !may_be_output(file)),
+                used.filter(|file| self.detect_input_change(file, since) && !may_be_output(file)),
             );
         }
         let mut files: Vec<_> = changed.into_iter().map(|file| self.name(file)).collect();
@@ -226,12 +226,12 @@ impl InputWatch {
         case: Option<&TestCase>,
         SentChanges(sent): &SentChanges,
     ) -> ChangedInputs {
-        let place = self.cases.source_file(test);
-        let source = place
+        let source_path = self.cases.source_file(test);
+        let source = source_path
             .as_ref()
-            .and_then(|place| self.inputs.get()?.get(place));
+            .and_then(|source_path| self.inputs.get()?.get(source_path));
         let source = source
-            .filter(|file| self.input_has_changed(file, NOW))
+            .filter(|file| self.detect_input_change(file, NOW))
             .map(|file| self.name(file));
         let Some(case) = case else {
             return ChangedInputs {
@@ -239,7 +239,9 @@ impl InputWatch {
                 ..ChangedInputs::default()
             };
         };
-        let named = named_files(case).map(Path::new).chain(place.as_deref());
+        let named = named_files(case)
+            .map(Path::new)
+            .chain(source_path.as_deref());
         let mut used = Vec::new();
         // Finding a test's inputs reads files, so skip it if the peer received no changed files.
         if !sent.is_empty()
@@ -259,7 +261,7 @@ impl InputWatch {
     /// Polls for changes that no local test would notice.
     fn poll(&self, turn: usize) {
         for file in self.engines.files(None) {
-            self.engine_has_changed(file, NOW);
+            self.detect_engine_change(file, NOW);
         }
         for file in self
             .inputs
@@ -267,7 +269,7 @@ impl InputWatch {
             .into_iter()
             .flat_map(|inputs| inputs.part(turn, INPUTS_PER_POLL))
         {
-            self.input_has_changed(file, NOW);
+            self.detect_input_change(file, NOW);
         }
     }
 
@@ -286,10 +288,10 @@ impl InputWatch {
         self.engines.files(program.as_deref())
     }
 
-    fn engine_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
+    fn detect_engine_change(&self, file: &WatchedFile, since: i64) -> bool {
         file.has_changed(since, |what| {
             self.notice(format!("{} {what} during the run", self.name(file)));
-            if !self.allow {
+            if !self.allow_engine_changes {
                 // Send the stop request now, so that it reaches the scheduler before any result
                 // that `review` discards.
                 self.scheduler.do_send(Stop {
@@ -300,7 +302,7 @@ impl InputWatch {
         })
     }
 
-    fn input_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
+    fn detect_input_change(&self, file: &WatchedFile, since: i64) -> bool {
         file.has_changed(since, |what| {
             match self.changes.fetch_add(1, Ordering::Relaxed) {
                 ..MAX_NAMED => {

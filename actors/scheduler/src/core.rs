@@ -85,7 +85,7 @@ pub struct SchedulerCore {
     /// Whether so few tests remain that each executor only receives its share of them.
     near_the_end: bool,
     /// Why the most recently lost executor was lost.
-    last_lost: Option<String>,
+    last_loss_reason: Option<String>,
     ending: Ending,
     over: bool,
 }
@@ -116,7 +116,7 @@ impl SchedulerCore {
             outbox: Outbox::default(),
             reasons: BTreeMap::new(),
             near_the_end: false,
-            last_lost: None,
+            last_loss_reason: None,
             ending: Ending::default(),
             over: false,
         }
@@ -155,7 +155,7 @@ impl SchedulerCore {
         // is reached.
         self.stop_at_limit(now, effects);
         if !self.ending.has_begun() {
-            if self.sweeps.is_due(weight, self.executors.len()) {
+            if self.sweeps.count_input(weight, self.executors.len()) {
                 self.sweep(now, look_for_late, effects);
             } else if let Some(executor) = sender {
                 self.assign_to(now, executor);
@@ -180,7 +180,7 @@ impl SchedulerCore {
             && self
                 .executors
                 .iter()
-                .any(|(_, executor)| executor.has_credit())
+                .any(|(_, executor)| executor.accepts_any_lease())
     }
 
     /// Whether [`Input::Tick`] is needed: there are several executors, a suspect may be queued, or
@@ -323,12 +323,12 @@ impl SchedulerCore {
                 self.take_back(id, usize::MAX, "it is not responding");
             }
             ExecutorEventKind::Recovered => executor.suspected = false,
-            ExecutorEventKind::Drained => self.lost(now, id, Loss::Drained, effects),
+            ExecutorEventKind::Drained => self.on_lost(now, id, Loss::Drained, effects),
             ExecutorEventKind::Lost { reason } => {
-                self.lost(now, id, Loss::Other(&reason), effects);
+                self.on_lost(now, id, Loss::Other(&reason), effects);
             }
             ExecutorEventKind::Died { death, reason } => {
-                self.lost(now, id, Loss::Death(death, &reason), effects);
+                self.on_lost(now, id, Loss::Death(death, &reason), effects);
             }
         }
     }
@@ -355,7 +355,9 @@ impl SchedulerCore {
         leased.overlap = executor.count_start();
         let Leased { index, live, .. } = *leased;
         // Report only one start per leased test: none for a speculative copy or a confirmation.
-        if live && self.leases.runs_elsewhere(index, id).is_none() && !self.confirmations.has(index)
+        if live
+            && self.leases.other_running_executor(index, id).is_none()
+            && !self.confirmations.has(index)
         {
             effects.push(Effect::event(EventKind::Started {
                 test: self.table.id(index),
@@ -374,11 +376,11 @@ impl SchedulerCore {
         mut ending: LeaseResult,
         effects: &mut Vec<Effect>,
     ) {
-        let Some((leased, was_last)) = self.leases.answered(executor, lease) else {
+        let Some((leased, was_last)) = self.leases.remove_answered(executor, lease) else {
             log::debug!("a result for {lease:?} is ignored: {executor:?} does not have that lease");
             return;
         };
-        self.measure(now, &leased, &ending);
+        self.record_answer(now, &leased, &ending);
         self.pass_on_warm_evidence(&leased, &mut ending, effects);
         if !leased.live {
             return;
@@ -408,7 +410,7 @@ impl SchedulerCore {
             LeaseResult::ExecutorError { reason } => {
                 self.on_executor_error(&leased, was_last, reason, effects);
             }
-            LeaseResult::Unsent { reason } => self.was_unsent(&leased, was_last, &reason, effects),
+            LeaseResult::Unsent { reason } => self.on_unsent(&leased, was_last, &reason, effects),
         }
     }
 
@@ -426,7 +428,7 @@ impl SchedulerCore {
         if let Some(diagnosis) = &mut judged.run.output.diagnosis
             && let Some(doubt) = diagnosis.warm_doubt.take()
         {
-            effects.push(Effect::Tell(AggregatorMsg::WarmDoubt(doubt)));
+            effects.push(Effect::Tell(AggregatorMsg::WarmEngineUnreliable(doubt)));
         }
         if let Some(run) = judged.run.warm_attempt.take() {
             let attempt = Attempt {
@@ -462,7 +464,7 @@ impl SchedulerCore {
     }
 
     /// Releases the executor's credit, and updates its measured speed and the typical test length.
-    fn measure(&mut self, now: Instant, leased: &Leased, ending: &LeaseResult) {
+    fn record_answer(&mut self, now: Instant, leased: &Leased, ending: &LeaseResult) {
         let took = match ending {
             LeaseResult::Judged(judged) if leased.live => {
                 Some(judged.run.output.duration.as_secs_f64())
@@ -495,7 +497,7 @@ impl SchedulerCore {
 
     /// Gives a test its verdict, unless it already has one. This is the only place that rejects a
     /// duplicate result.
-    fn verdict(
+    fn give_verdict(
         &mut self,
         index: Index,
         attempt: Attempt,

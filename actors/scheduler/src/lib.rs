@@ -33,7 +33,7 @@ use flotilla_runtime::ActorDied;
 
 pub use self::actor::{CountTests, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
 pub use self::core::{ASSUMED_SLOTS, Candidates, Effect, Input, SchedulerCore};
-pub use self::options::{ConfirmFailures, FailureLimit, INFRA_RETRIES, Reruns, SchedulerOptions};
+pub use self::options::{ConfirmResults, FailureLimit, INFRA_RETRIES, Reruns, SchedulerOptions};
 
 /// An event that ends a run, or requests its end.
 #[derive(Debug)]
@@ -69,7 +69,8 @@ pub enum StopRequest {
     /// The reader of our output has gone away. Handled like SIGINT, except that a subsequent signal
     /// still counts as the first request, because Ctrl-C often kills the reader too.
     ReaderLeft,
-    /// The run's total timeout has expired. Handled like SIGTERM, except that it is not a failure.
+    /// The run's total timeout has expired. Stops the tests like SIGTERM; `timeout_fails` decides
+    /// whether the run fails.
     TotalTimeout,
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// durations.
 pub struct SchedulerOptions {
     /// Which results of peers are confirmed.
-    pub confirm_failures: ConfirmFailures,
+    pub confirm_failures: ConfirmResults,
     /// Which tests are rerun.
     pub reruns: Reruns,
     /// Whether failures that also occur on the baseline are tolerated (`--baseline-ok`).
@@ -29,7 +29,7 @@ pub struct SchedulerOptions {
 impl Default for SchedulerOptions {
     fn default() -> Self {
         Self {
-            confirm_failures: ConfirmFailures::default(),
+            confirm_failures: ConfirmResults::default(),
             reruns: Reruns::default(),
             baseline_ok: false,
             failure_limit: FailureLimit::default(),
@@ -44,7 +44,7 @@ impl Default for SchedulerOptions {
 /// Which results from peers are confirmed on another machine before they are accepted
 /// (`--confirm-failures`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ConfirmFailures {
+pub enum ConfirmResults {
     /// The first results of each peer, and a sample of the others.
     #[default]
     Auto,
@@ -54,7 +54,7 @@ pub enum ConfirmFailures {
     Off,
 }
 
-/// With [`ConfirmFailures::Auto`], all unexpected results are confirmed until this many have proved
+/// With [`ConfirmResults::Auto`], all unexpected results are confirmed until this many have proved
 /// genuine. Most runs have fewer, and a broken engine should not have to fail every test twice.
 pub(crate) const AUTO_CONFIRMED: u32 = 20;
 
@@ -87,8 +87,7 @@ pub struct FailureLimit {
     pub failures: Option<NonZeroU64>,
     /// Whether a flaky test counts as a failure.
     pub flaky_counts: bool,
-    /// The number of local slots, if no local test may start after the limit is reached. Near the
-    /// limit, no extra tests are then queued locally, since they would start before the scheduler
-    /// learns the previous result.
+    /// If set, near the failure limit this machine gets no more leases than this (its slot count),
+    /// so that no queued test starts after the limit is reached. `None` allows queueing.
     pub local_slots: Option<NonZeroUsize>,
 }

@@ -70,7 +70,7 @@ impl Retention {
 
     /// Whether a workspace could grow by this many bytes if all other inputs were removed.
     pub fn could_hold(&self, work: &Path, store: &BlobStore, bytes: u64) -> bool {
-        let lacking = DiskSpace::measure(work, self.free_disk)
+        let shortfall = DiskSpace::measure(work, self.free_disk)
             .map_or(0, |disk| (bytes + disk.floor).saturating_sub(disk.free));
         let workspaces = || {
             FoundWorkspace::all(work)
@@ -78,7 +78,7 @@ impl Retention {
                 .map(FoundWorkspace::size)
                 .sum::<u64>()
         };
-        lacking == 0 || lacking <= store.usage().used + workspaces()
+        shortfall == 0 || shortfall <= store.usage().used + workspaces()
     }
 
     /// Frees the bytes that running jobs still need for their inputs, plus headroom for test
@@ -88,28 +88,28 @@ impl Retention {
     }
 
     fn free_until(&self, work: &Path, store: &mut BlobStore, wanted: impl Fn(u64) -> u64) {
-        let lacking = |disk: DiskSpace| wanted(disk.floor).saturating_sub(disk.free);
+        let shortfall = |disk: DiskSpace| wanted(disk.floor).saturating_sub(disk.free);
         free(work, store, |path| {
-            DiskSpace::measure(path, self.free_disk).map_or(0, lacking)
+            DiskSpace::measure(path, self.free_disk).map_or(0, shortfall)
         });
     }
 }
 
-/// Removes the least recently used data while `lacking` reports a shortfall on a path's disk.
+/// Removes the least recently used data while `shortfall` reports a shortfall on a path's disk.
 /// Workspaces are removed first, because they can be restored without the network.
-fn free(work: &Path, store: &mut BlobStore, lacking: impl Fn(&Path) -> u64) {
+fn free(work: &Path, store: &mut BlobStore, shortfall: impl Fn(&Path) -> u64) {
     const WHY: &str = "the disk is short of space (work.min-free-disk)";
-    if lacking(work) > 0 {
+    if shortfall(work) > 0 {
         for found in FoundWorkspace::all(work).iter().rev() {
             remove(found, WHY);
-            if lacking(work) == 0 {
+            if shortfall(work) == 0 {
                 break;
             }
         }
     }
     let before = store.usage().blobs;
     match store
-        .free(lacking(store.dir()))
+        .free(shortfall(store.dir()))
         .map(|()| before - store.usage().blobs)
     {
         Ok(0) => {}

@@ -83,7 +83,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         ended: Rc::clone(&ended),
     });
     let stop = StopSource::Signals {
-        with_reader: false,
+        stops_when_reader_leaves: false,
         earlier: Box::new(|| None),
     };
     let run = drive(

@@ -105,8 +105,8 @@ pub fn store_size(bytes: u64) -> String {
 pub fn daemon(cluster: &Cluster) -> String {
     format!(
         "peerd {}, up {}",
-        cluster.own.software,
-        span(cluster.now.saturating_sub(cluster.own.since))
+        cluster.overview.software,
+        span(cluster.now.saturating_sub(cluster.overview.since))
     )
 }
 
@@ -149,11 +149,11 @@ pub fn work(cluster: &Cluster, member: &Member<'_>) -> Vec<(String, String)> {
         )
     });
     own.chain(jobs)
-        .chain(member.activity.into_iter().flat_map(others))
+        .chain(member.activity.into_iter().flat_map(other_runs))
         .collect()
 }
 
-fn others(activity: &Activity) -> impl Iterator<Item = (String, String)> {
+fn other_runs(activity: &Activity) -> impl Iterator<Item = (String, String)> {
     let all = usize::from(activity.served) + usize::from(activity.own_runs);
     let unlisted = all.saturating_sub(activity.jobs.len() + activity.runs.len());
     let counts = [

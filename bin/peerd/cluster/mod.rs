@@ -21,7 +21,7 @@ pub struct Cluster {
     /// Unix time, in seconds.
     pub now: u64,
     /// The daemon's view of itself.
-    pub own: Overview,
+    pub overview: Overview,
     /// The activity that each machine reports.
     pub activities: Activities,
     /// Trusted peers: first those that report activity, then those that are present, each group
@@ -37,7 +37,7 @@ pub struct Member<'a> {
     /// The machine's key.
     pub key: Fingerprint,
     /// The machine's address, or "this machine".
-    pub place: String,
+    pub address: String,
     /// The machine's job slots.
     pub slots: Option<u16>,
     /// The machine's load.
@@ -89,10 +89,10 @@ pub struct Rejection {
 
 impl Cluster {
     /// Builds the view from the daemon's responses.
-    pub fn new(now: u64, own: Overview, peers: Vec<PeerView>, activities: Activities) -> Self {
+    pub fn new(now: u64, overview: Overview, peers: Vec<PeerView>, activities: Activities) -> Self {
         let (mut strangers, mut trusted): (Vec<_>, Vec<_>) =
             peers.into_iter().partition(|peer| peer.chain.is_empty());
-        let names = distinct_names(&own, &trusted);
+        let names = distinct_names(&overview, &trusted);
         let reporting: BTreeSet<_> = activities.neighbours.iter().map(|(key, _)| key).collect();
         trusted.sort_by_cached_key(|peer| {
             (
@@ -104,7 +104,7 @@ impl Cluster {
         strangers.sort_by_key(|peer| (!peer.present, !peer.barred));
         Self {
             now,
-            own,
+            overview,
             activities,
             trusted,
             strangers,
@@ -124,17 +124,17 @@ impl Cluster {
 
     /// Returns this machine, followed by up to `MAX_MEMBERS` trusted peers.
     pub fn members(&self) -> Vec<Member<'_>> {
-        let load = Some(self.own.load);
+        let load = Some(self.overview.load);
         let activity = Some(&self.activities.own);
         let trouble = self
-            .own
+            .overview
             .confinement
             .is_none()
             .then(|| "refuses tests from other machines".to_owned());
         let own = Member {
-            key: self.own.fingerprint,
-            place: "this machine".to_owned(),
-            slots: Some(self.own.jobs),
+            key: self.overview.fingerprint,
+            address: "this machine".to_owned(),
+            slots: Some(self.overview.jobs),
             load,
             activity,
             state: MemberState::new(load, activity, trouble.is_some()),
@@ -162,7 +162,7 @@ impl Cluster {
         };
         Member {
             key,
-            place: peers::address(peer).unwrap_or_default(),
+            address: peers::address(peer).unwrap_or_default(),
             slots: peer.jobs,
             // The last known load of a peer that no longer reports is stale.
             load: activity.and(peer.load),
@@ -181,7 +181,7 @@ impl Cluster {
         };
         let mut root = TrustNode {
             reverse_trust: "this machine".to_owned(),
-            ..leaf(self.own.fingerprint)
+            ..leaf(self.overview.fingerprint)
         };
         for peer in self.shown() {
             let end = peer.chain.iter().fold(&mut root, |node, key| {
@@ -210,7 +210,7 @@ impl Cluster {
             details: listed([Some(peer.fingerprint.short()), peers::address(peer)]),
             why: peers::trouble(peer).unwrap_or_default(),
         };
-        let refusals = latest_refusals(&self.own)
+        let refusals = latest_refusals(&self.overview)
             .into_iter()
             .map(|(port, refusal)| {
                 let when = format!(
@@ -241,11 +241,11 @@ impl Cluster {
 }
 
 /// Maps keys to display names. Duplicate names are disambiguated with a fingerprint prefix.
-fn distinct_names(own: &Overview, trusted: &[PeerView]) -> BTreeMap<Fingerprint, String> {
+fn distinct_names(overview: &Overview, trusted: &[PeerView]) -> BTreeMap<Fingerprint, String> {
     let all = trusted
         .iter()
         .map(|peer| (peer.fingerprint, &peer.name))
-        .chain([(own.fingerprint, &own.name)]);
+        .chain([(overview.fingerprint, &overview.name)]);
     let named = all.filter_map(|(key, name)| Some((key, name.as_deref()?)));
     let mut seen = BTreeSet::new();
     let shared: BTreeSet<_> = named

@@ -159,7 +159,7 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
     let mut addresses = Vec::new();
     let mut warnings = Vec::new();
     let (sender, mut answers) = mpsc::unbounded_channel();
-    let mut open = Vec::new();
+    let mut pending = Vec::new();
     for name in peers {
         if let Ok(address) = name.parse() {
             addresses.push(address);
@@ -168,7 +168,7 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
         // Use one thread per name, because an unresponsive DNS server blocks for many seconds.
         // Threads that miss the deadline are left to finish in the background.
         let sender = sender.clone();
-        open.push(name.clone());
+        pending.push(name.clone());
         std::thread::spawn(move || {
             let found = match host::split(&name) {
                 Ok((host, Some(port))) => (host, port).to_socket_addrs().map(Vec::from_iter),
@@ -181,7 +181,7 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
     drop(sender);
     let end = Instant::now() + LOOKUP_TIMEOUT;
     while let Ok(Some((name, found))) = timeout_at(end, answers.recv()).await {
-        open.retain(|other| *other != name);
+        pending.retain(|other| *other != name);
         match found {
             Ok(found) => addresses.extend(found),
             Err(error) => warnings.push(format!("cannot find the peer {name}: {error}")),
@@ -193,7 +193,7 @@ pub async fn resolve(peers: impl IntoIterator<Item = String>) -> (Vec<SocketAddr
             LOOKUP_TIMEOUT.as_secs()
         )
     };
-    warnings.extend(open.iter().map(silent));
+    warnings.extend(pending.iter().map(silent));
     addresses.sort_unstable();
     addresses.dedup();
     (addresses, warnings)

@@ -272,8 +272,8 @@ impl HostPort {
 impl<'de> Deserialize<'de> for HostPort {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
-        let sound = matches!(host::split(&text), Ok((_, Some(1..))));
-        if sound {
+        let is_valid = matches!(host::split(&text), Ok((_, Some(1..))));
+        if is_valid {
             Ok(Self(text))
         } else {
             Err(D::Error::custom(format!("'{text}' is not host:port")))

@@ -3,7 +3,7 @@
 //!
 //! A login is a file in the home directory, named after the digest of its URL: only the owner can
 //! create one, and only one request can remove it. The URL contains a random path segment, the
-//! *place*, to which the cookie is scoped. Browsers send cookies to every port of a host, so a
+//! *scope*, to which the cookie is tied. Browsers send cookies to every port of a host, so a
 //! cookie for `/` would leak to other users' servers.
 
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use flotilla_sandbox::confine::is_installed;
 use super::page;
 use crate::peerd::cli::WebArgs;
 use crate::peerd::error::{CommandError, MIN_TOKEN_CHARS, ServeError};
-use crate::peerd::online::Online;
+use crate::peerd::online::RunningDaemon;
 use crate::peerd::{config, print};
 use flotilla_net::host;
 
@@ -36,7 +36,7 @@ const COOKIE: &str = "flotilla=";
 /// The secrets of a running server. Digests are compared in constant time.
 pub struct Access {
     logins: PathBuf,
-    /// The key that signs places. It is regenerated on every start, which invalidates all sessions.
+    /// The key that signs scopes. It is regenerated on every start, which invalidates all sessions.
     key: [u8; 32],
     metrics: Hash,
 }
@@ -52,23 +52,23 @@ impl Access {
     }
 
     /// Consumes a login. Returns the `Set-Cookie` value if the login was valid.
-    pub fn log_in(&self, place: &str, query: &str) -> Option<String> {
-        let file = self.logins.join(login_file(&format!("{place}/?{query}")));
+    pub fn log_in(&self, scope: &str, query: &str) -> Option<String> {
+        let file = self.logins.join(login_file(&format!("{scope}/?{query}")));
         let is_valid = !has_expired(&file) && fs::remove_file(&file).is_ok();
-        // Without `Path`, the cookie is scoped to the place as the browser sees it, even behind a
+        // Without `Path`, the cookie is limited to the scope as the browser sees it, even behind a
         // proxy's prefix.
         is_valid.then(|| {
             format!(
                 "{COOKIE}{}; HttpOnly; SameSite=Strict",
-                self.signature(place)
+                self.signature(scope)
             )
         })
     }
 
-    /// Whether a `Cookie` header contains the cookie for this place. Every cookie with the right
+    /// Whether a `Cookie` header contains the cookie for this scope. Every cookie with the right
     /// name is checked, because servers on other ports can add their own.
-    pub fn admits_reader(&self, place: &str, cookies: &str) -> bool {
-        let signature = self.signature(place);
+    pub fn admits_reader(&self, scope: &str, cookies: &str) -> bool {
+        let signature = self.signature(scope);
         let mut values = cookies
             .split(';')
             .filter_map(|cookie| cookie.trim().strip_prefix(COOKIE));
@@ -87,13 +87,13 @@ impl Access {
 
     /// The secret by which an open page recognizes this server. Unlike the cookie, the browser
     /// never sends it, so a process that takes the port later cannot learn it.
-    pub fn proof(&self, place: &str) -> String {
-        // No place contains a slash, so this cannot collide with a cookie.
-        self.signature(&format!("{place}/proof")).to_string()
+    pub fn proof(&self, scope: &str) -> String {
+        // No scope contains a slash, so this cannot collide with a cookie.
+        self.signature(&format!("{scope}/proof")).to_string()
     }
 
-    fn signature(&self, place: &str) -> Hash {
-        blake3::keyed_hash(&self.key, place.as_bytes())
+    fn signature(&self, scope: &str) -> Hash {
+        blake3::keyed_hash(&self.key, scope.as_bytes())
     }
 }
 
@@ -114,7 +114,7 @@ pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     {
         return Err(ServeError::TokenExposed(path).into());
     }
-    let token = home.secret(file, &format!("{}\n", random_word()?))?;
+    let token = home.read_or_create_secret(file, &format!("{}\n", random_token()?))?;
     let token = token.trim();
     if token.len() < MIN_TOKEN_CHARS || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(ServeError::Token(path).into());
@@ -142,10 +142,10 @@ fn new_login(
             log::debug!("cannot remove {}: {error}", file.display());
         }
     }
-    let login = format!("{}/?token={}", random_word()?, random_word()?);
+    let login = format!("{}/?token={}", random_token()?, random_token()?);
     let url = format!("{origin}/{login}");
     let file = Path::new(LOGINS).join(login_file(&login));
-    home.secret(&file, &content(&url))?;
+    home.read_or_create_secret(&file, &content(&url))?;
     Ok((url, home.path().join(file)))
 }
 
@@ -167,7 +167,7 @@ pub fn is_local_host(header: &str) -> bool {
     host::split(header).is_ok_and(|(host, _)| {
         ["127.0.0.1", "localhost", "::1"]
             .iter()
-            .any(|own| host.eq_ignore_ascii_case(own))
+            .any(|name| host.eq_ignore_ascii_case(name))
     })
 }
 
@@ -177,13 +177,13 @@ fn random<const N: usize>() -> Result<[u8; N], HomeError> {
     Ok(bytes)
 }
 
-fn random_word() -> Result<String, HomeError> {
+fn random_token() -> Result<String, HomeError> {
     Ok(format!("{:032x}", u128::from_le_bytes(random()?)))
 }
 
 /// Prints a new login URL, and opens it if there is a desktop session.
 pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
-    let daemon = Online::require(home)?;
+    let daemon = RunningDaemon::require(home)?;
     // This request prompts the neighbours to report, so that the page is complete when it opens.
     daemon.ask(async |client| Ok(client.activities().await?))?;
     let mut server = page_address(home, &daemon)?;
@@ -222,7 +222,7 @@ fn browse(file: &Path) -> io::Result<()> {
 }
 
 /// Returns the address of the cluster page, enabling the page if necessary.
-fn page_address(home: &Home, daemon: &Online) -> Result<SocketAddr, CommandError> {
+fn page_address(home: &Home, daemon: &RunningDaemon) -> Result<SocketAddr, CommandError> {
     const MAX_WAIT: Duration = Duration::from_secs(5);
     let published = || home.ports().map(|ports| ports?.web);
     if let Some(address) = published()? {

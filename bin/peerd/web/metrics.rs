@@ -20,7 +20,7 @@ type ByLabel<M> = Family<[(&'static str, String); 1], M>;
 /// All metrics.
 pub fn text(cluster: &Cluster) -> String {
     let mut registry = Registry::with_prefix("peerd");
-    register_daemon(&mut registry, &cluster.own);
+    register_daemon(&mut registry, &cluster.overview);
     register_work(&mut registry, &cluster.activities.own);
     register_network(&mut registry, cluster);
     let mut text = String::new();
@@ -129,7 +129,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
         gauge(cluster.strangers.len()),
     );
     let refused: Vec<_> = cluster
-        .own
+        .overview
         .ports
         .iter()
         .map(|port| (port.name.as_str(), port.refused))
@@ -139,7 +139,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
         "Connections that were refused",
         counters("port", &refused),
     );
-    if let Some(heard) = cluster.own.discovery {
+    if let Some(heard) = cluster.overview.discovery {
         let results = [
             ("good", heard.good),
             ("forged", heard.forged),

@@ -49,7 +49,7 @@ const NO_TOKEN: &str = "Bearer token missing or wrong. It is in data/metrics.tok
                         unless web.metrics-token specifies another file.\n";
 /// The entire event stream for a reader over the limit. An error status would stop the browser from
 /// retrying.
-const FULL: &str = "event: full\ndata:\n\n";
+const TOO_MANY_READERS: &str = "event: full\ndata:\n\n";
 
 /// A server that has bound its port and loaded its secrets, but is not serving yet.
 pub struct WebServer {
@@ -149,9 +149,9 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
             .insert_header((header::ALLOW, "GET"))
             .body("This server is read-only.\n");
     }
-    let is_reader = |place| {
+    let is_reader = |scope| {
         site.access
-            .admits_reader(place, &value(&request, header::COOKIE))
+            .admits_reader(scope, &value(&request, header::COOKIE))
     };
     let ok = |kind| answer(StatusCode::OK, kind);
     let ending = || answer(StatusCode::SERVICE_UNAVAILABLE, TEXT).body("peerd is shutting down.\n");
@@ -173,27 +173,27 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
         ["metrics"] => answer(StatusCode::UNAUTHORIZED, TEXT)
             .insert_header((header::WWW_AUTHENTICATE, "Bearer"))
             .body(NO_TOKEN),
-        [place, "events"] if is_reader(place) => {
+        [scope, "events"] if is_reader(scope) => {
             connection.mark_authenticated();
-            let Some(events) = site.feed.events(&site.access.proof(place)) else {
-                return ok("text/event-stream").body(FULL);
+            let Some(events) = site.feed.events(&site.access.proof(scope)) else {
+                return ok("text/event-stream").body(TOO_MANY_READERS);
             };
             // This header stops nginx from buffering events.
             ok("text/event-stream")
                 .insert_header(("x-accel-buffering", "no"))
                 .streaming(events)
         }
-        [place, ""] if is_reader(place) => {
+        [scope, ""] if is_reader(scope) => {
             connection.mark_authenticated();
             site.feed.cluster().await.map_or_else(ending, |cluster| {
-                ok(HTML).body(page::whole(&cluster, &site.access.proof(place)))
+                ok(HTML).body(page::whole(&cluster, &site.access.proof(scope)))
             })
         }
         // Don't redirect: browsers withhold a strict cookie after a redirect that started on
         // another site or in a file.
-        [place, ""] => site
+        [scope, ""] => site
             .access
-            .log_in(place, request.query_string())
+            .log_in(scope, request.query_string())
             .map_or_else(login_required, |cookie| {
                 ok(HTML)
                     .insert_header((header::SET_COOKIE, cookie))
@@ -254,10 +254,10 @@ impl Feed {
 
     /// Returns a snapshot of the cluster; `None` once the daemon shuts down.
     pub async fn cluster(&self) -> Option<Cluster> {
-        let (own, peers) = self.observer.status().await?;
+        let (overview, peers) = self.observer.status().await?;
         Some(Cluster::new(
             unix_seconds(),
-            own,
+            overview,
             peers,
             self.observer.activities().await?,
         ))

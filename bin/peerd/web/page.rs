@@ -14,7 +14,7 @@ use crate::peerd::cluster::{Cluster, Member, MemberState, TrustNode};
 /// with `proof`.
 pub fn whole(cluster: &Cluster, proof: &str) -> String {
     let [clock, warnings, hour, runs, machines, trust, refused] = parts(cluster);
-    let name = cluster.name(cluster.own.fingerprint);
+    let name = cluster.name(cluster.overview.fingerprint);
     let body = html! {
         header.wrap {
             img src="../icon.svg" alt="" width="36" height="36";
@@ -40,7 +40,7 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
     let now = time(SystemTime::UNIX_EPOCH + Duration::from_secs(cluster.now));
     [
         html! { p #clock .muted { (display::daemon(cluster)) " · " time { (now) } " UTC" } },
-        html! { div #warnings { @for text in &cluster.own.warnings { p.note.warn { (with_code(text)) } } } },
+        html! { div #warnings { @for text in &cluster.overview.warnings { p.note.warn { (with_code(text)) } } } },
         html! {
             section #hour {
                 h2.unseen { "Now and in the last hour" }
@@ -229,7 +229,7 @@ fn machine(cluster: &Cluster, member: &Member<'_>) -> Markup {
     ];
     html! {
         tr {
-            th scope="row" { b { (cluster.name(member.key)) } small { (member.place) } }
+            th scope="row" { b { (cluster.name(member.key)) } small { (member.address) } }
             td.state { span.badge.(tone) { (member.state.label()) } }
             td.work {
                 @if let Some(trouble) = &member.trouble { p.muted { (with_code(trouble)) } }
@@ -311,7 +311,7 @@ mod tests {
     fn html_and_control_characters_in_names_are_shown_as_text() {
         let mut cluster = cluster("<i>\"\x1b[2J\n\u{202e}");
         cluster.strangers[0].name = Some("<i>".into());
-        cluster.own.ports[1].refusals[0].reason = "`<i>`<i>".into();
+        cluster.overview.ports[1].refusals[0].reason = "`<i>`<i>".into();
         let page = whole(&cluster, "");
         assert!(
             page.contains(r"&lt;i&gt;&quot;\x1b[2J\n\u{202e}") && !page.contains("<i>"),
@@ -323,7 +323,7 @@ mod tests {
     fn a_crowd_is_counted_and_hides_no_machine_that_reports() {
         let Cluster {
             now,
-            own,
+            overview,
             activities,
             mut trusted,
             ..
@@ -337,7 +337,7 @@ mod tests {
                 ..trusted[0].clone()
             });
         }
-        let page = whole(&Cluster::new(now, own, trusted, activities), "");
+        let page = whole(&Cluster::new(now, overview, trusted, activities), "");
         assert!(page.contains("not shown: 52.") && page.contains("v8/mjsunit for alpha"));
     }
 

@@ -39,7 +39,7 @@ impl History {
     pub fn open(products: &Products, request: &Request) -> Option<Self> {
         let descriptions = products.descriptions();
         let configuration = configuration(&descriptions, request);
-        let Some(path) = place(&descriptions, request) else {
+        let Some(path) = file_path(&descriptions, request) else {
             log::info!("no history is kept: found neither a build nor a cache directory");
             return None;
         };
@@ -161,8 +161,8 @@ pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, Dat
     })?;
     let failed: Vec<String> = failed.into_iter().map(|kept| kept.id).collect();
     let mut unrun = reader.unrun(configuration)?;
-    let known: HashSet<&String> = failed.iter().collect();
-    unrun.retain(|id| !known.contains(id));
+    let failed_ids: HashSet<&String> = failed.iter().collect();
+    unrun.retain(|id| !failed_ids.contains(id));
     Ok((any || !unrun.is_empty()).then_some(LastRun {
         failed,
         unrun,
@@ -197,7 +197,7 @@ pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
 /// Returns the path of the history file. It is in the build directory, because results from one
 /// build do not apply to another, or in the parent directory if there are several builds. A tree
 /// without a build is never written to, so its history is in the user's cache directory.
-pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf> {
+pub fn file_path(descriptions: &[Description], request: &Request) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),
         several => several
@@ -206,12 +206,12 @@ pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf>
             .and_then(Path::parent),
     };
     let Some(build) = build else {
-        return place_in_cache(&request.subject.root, request);
+        return file_path_in_cache(&request.subject.root, request);
     };
     // Sandboxed tests and the author of the checkout can both write to the build directory, so a
     // history stored there could not be trusted.
     if request.subject.sandbox {
-        return place_in_cache(build, request);
+        return file_path_in_cache(build, request);
     }
     let real = build.real_path().unwrap_or_else(|_| build.to_owned());
     Some(real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
@@ -219,7 +219,7 @@ pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf>
 
 /// Returns the path in the cache directory for the history of a tree or build, or `None` if there
 /// is no cache.
-fn place_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
+fn file_path_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
     let name = request
         .subject
         .root
@@ -380,26 +380,26 @@ mod tests {
 
     #[test]
     fn the_place_is_the_builds_or_one_of_the_users() {
-        let place = |descriptions: &[Description], root: &str| {
+        let file_path = |descriptions: &[Description], root: &str| {
             let mut request = Request::default();
             request.environment.cache_directory = Some("/home/me/.cache/flotilla".into());
             request.subject.root = root.into();
-            place(descriptions, &request)
+            file_path(descriptions, &request)
         };
         let root = "/home/me/test262";
         let built = |dir: &str| Description {
             build_dir: Some(dir.into()),
             ..description("d8")
         };
-        let build = place(&[built("/v8/out/build")], root).unwrap();
+        let build = file_path(&[built("/v8/out/build")], root).unwrap();
         assert_eq!(build, Path::new("/v8/out/build/.flotilla/history.sqlite"));
-        let both = place(
+        let both = file_path(
             &[built("/v8/out/x64.release"), built("/v8/out/x64.debug")],
             root,
         )
         .unwrap();
         assert_eq!(both, Path::new("/v8/out/.flotilla/history.sqlite"));
-        let own = place(&[description("d8")], root).unwrap();
+        let own = file_path(&[description("d8")], root).unwrap();
         assert!(
             own.file_name()
                 .unwrap()
@@ -410,7 +410,7 @@ mod tests {
         );
         assert_ne!(
             own,
-            place(&[description("d8")], "/home/you/test262").unwrap()
+            file_path(&[description("d8")], "/home/you/test262").unwrap()
         );
     }
 }

@@ -31,7 +31,7 @@ pub struct ExecutorsError(pub &'static str);
 
 #[derive(Default)]
 pub struct Network {
-    pub why_not: Option<NoPeers>,
+    pub why_no_peers: Option<NoPeers>,
     pub unusable: Vec<PeerUpdate>,
 }
 
@@ -63,7 +63,7 @@ impl Network {
         Ok(())
     }
 
-    pub fn lacks(&self) -> Vec<u32> {
+    pub fn foreign_build_numbers(&self) -> Vec<u32> {
         Vec::new()
     }
 

@@ -39,7 +39,7 @@ Exit codes:
 pub fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
     let has_heading = arg
         .get_help_heading()
-        .is_some_and(|own| headings.contains(&own));
+        .is_some_and(|heading| headings.contains(&heading));
     let is_shown = has_heading && !arg.is_hide_set();
     arg.hide(!is_shown)
 }
@@ -131,7 +131,7 @@ fn is_for_layout(option: &str, layout: Layout) -> bool {
 
 fn tip_for(option: &str) -> Option<String> {
     for (spellings, tip) in TIPS {
-        if spellings.split(' ').any(|known| known == option) {
+        if spellings.split(' ').any(|spelling| spelling == option) {
             return Some(tip.into());
         }
     }

@@ -48,11 +48,11 @@ impl Args {
 
 /// Deserializes an option group from the values that belong to it.
 fn group<G: Declares + DeserializeOwned>(values: &OptionValues) -> serde_json::Result<G> {
-    let mut own = serde_json::Map::new();
+    let mut group_values = serde_json::Map::new();
     for option in all(G::OPTIONS) {
         if let Some(value) = values.get(&option.key()) {
-            own.insert(option.key(), value.clone());
+            group_values.insert(option.key(), value.clone());
         }
     }
-    serde_json::from_value(Value::Object(own))
+    serde_json::from_value(Value::Object(group_values))
 }

@@ -67,7 +67,7 @@ fn options() -> Option<Options> {
     let request = resolve(&args, &Mode::Inquiry, &environment, &|_| ()).ok()?;
 
     let mut options = TreeSetup::new(&request).ok()?.options;
-    options.lists = true;
+    options.list_only = true;
     // Completion runs outside any sandbox, so it writes nothing.
     options.cache = None;
     // The names do not depend on the engine, so avoid probing it.

@@ -21,7 +21,7 @@ const MAX_NAMED: usize = 5;
 enum DebuggerError {
     /// The option's value cannot be split into arguments.
     #[error("invalid --debugger='{words}': {source}")]
-    Words {
+    Split {
         /// The option's value.
         words: String,
         /// What is wrong.
@@ -44,7 +44,7 @@ enum DebuggerError {
 impl From<DebuggerError> for CommandError {
     fn from(error: DebuggerError) -> Self {
         let code = match error {
-            DebuggerError::Words { .. } | DebuggerError::Empty | DebuggerError::Selection(_) => {
+            DebuggerError::Split { .. } | DebuggerError::Empty | DebuggerError::Selection(_) => {
                 ExitCode::Usage
             }
             DebuggerError::Unrunnable(_) | DebuggerError::Debugging(_) => ExitCode::Broken,
@@ -56,12 +56,12 @@ impl From<DebuggerError> for CommandError {
 /// Splits the option's value into arguments.
 ///
 /// # Errors
-/// [`DebuggerError::Words`], [`DebuggerError::Empty`]
+/// [`DebuggerError::Split`], [`DebuggerError::Empty`]
 fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
     match shlex::split_for(System::HOST, value) {
         Ok(words) if words.is_empty() => Err(DebuggerError::Empty),
         Ok(words) => Ok(words),
-        Err(source) => Err(DebuggerError::Words {
+        Err(source) => Err(DebuggerError::Split {
             words: value.to_owned(),
             source,
         }),

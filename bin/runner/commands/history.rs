@@ -95,7 +95,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     let setup = TreeSetup::new(&request)?;
     let tests = selectors(&request.selection)?;
     let descriptions = setup.describe()?;
-    let file = history::place(&descriptions, &request);
+    let file = history::file_path(&descriptions, &request);
     let file = file.ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
     let reader = HistoryReader::open(&file)?
         .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
@@ -129,8 +129,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
                 })
                 && views.iter().any(|view| belongs(*view, &test.record))
         })?;
-        let has_one_variant = !json && kept.iter().all(|test| test.variation == "default");
-        if has_one_variant && descriptions.iter().all(|tree| tree.has_only_custom_suites) {
+        let hides_default_variant = !json && kept.iter().all(|test| test.variation == "default");
+        if hides_default_variant && descriptions.iter().all(|tree| tree.has_only_custom_suites) {
             for test in &mut kept {
                 test.variation.clear();
             }
@@ -191,8 +191,8 @@ fn chooses_configuration(args: &Args, request: &Request) -> bool {
 }
 
 /// Whether a record belongs in this view.
-fn belongs(what: HistoryView, record: &Record) -> bool {
-    match what {
+fn belongs(view: HistoryView, record: &Record) -> bool {
+    match view {
         HistoryView::Slowest => record.mean.millis().is_some(),
         HistoryView::Flaky => record.is_flaky(),
         HistoryView::Changed => record.changed_from.is_some(),
@@ -201,8 +201,8 @@ fn belongs(what: HistoryView, record: &Record) -> bool {
 
 /// Returns a view's tests in display order. If two have the same name, only the most recently run
 /// is kept: their ids differ in the variant number, which depends on the run's set of variants.
-fn sorted(what: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
-    let mut kept = Vec::from_iter(all.iter().filter(|test| belongs(what, &test.record)));
+fn sorted(view: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
+    let mut kept = Vec::from_iter(all.iter().filter(|test| belongs(view, &test.record)));
     kept.sort_by(|a, b| {
         let names = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
         names.then(b.record.last_run.cmp(&a.record.last_run))
@@ -211,7 +211,7 @@ fn sorted(what: HistoryView, all: &[TestHistory]) -> Vec<&TestHistory> {
     kept.sort_by(|a, b| {
         let a = &a.record;
         let b = &b.record;
-        match what {
+        match view {
             HistoryView::Slowest => b
                 .mean
                 .millis()
@@ -229,20 +229,20 @@ fn as_text(views: &[HistoryView], all: &[(String, Vec<TestHistory>)], limit: usi
     let mut text = String::new();
     for (configuration, kept) in all {
         text.push_str(&format!("{}:\n", heading(configuration, all)));
-        for what in views {
-            let (title, none) = match what {
+        for view in views {
+            let (title, none) = match view {
                 HistoryView::Slowest => ("slowest", "no durations yet"),
                 HistoryView::Flaky => ("flaky", "no flaky tests"),
                 HistoryView::Changed => ("changed", "no changed outcomes"),
             };
-            let kept = sorted(*what, kept);
+            let kept = sorted(*view, kept);
             if kept.is_empty() {
                 text.push_str(&format!("  {none}\n"));
             } else if views.len() > 1 {
                 text.push_str(&format!("  {title}:\n"));
             }
             for one in kept.iter().take(limit) {
-                text.push_str(&format!("  {}\n", line(*what, one)));
+                text.push_str(&format!("  {}\n", line(*view, one)));
             }
             if kept.len() > limit {
                 text.push_str(&format!(
@@ -264,7 +264,7 @@ fn heading(configuration: &str, all: &[(String, Vec<TestHistory>)]) -> String {
     }
     let is_distinctive = |word: &&str| {
         !all.iter()
-            .all(|(other, _)| other.split(' ').any(|own| own == *word))
+            .all(|(other, _)| other.split(' ').any(|other_word| other_word == *word))
     };
     let mut words = configuration.split(' ');
     let mut shown = Vec::from_iter(
@@ -277,7 +277,7 @@ fn heading(configuration: &str, all: &[(String, Vec<TestHistory>)]) -> String {
     shown.join(" ")
 }
 
-fn line(what: HistoryView, test: &TestHistory) -> String {
+fn line(view: HistoryView, test: &TestHistory) -> String {
     let record = &test.record;
     let mut name = typed(IdParts::new(&test.id).path).into_owned();
     if !test.variation.is_empty() {
@@ -289,7 +289,7 @@ fn line(what: HistoryView, test: &TestHistory) -> String {
         ", unexpected"
     };
     let runs = counted(record.runs, "run");
-    match what {
+    match view {
         HistoryView::Slowest => {
             let seconds = record.mean.millis().unwrap_or_default() / 1000.0;
             format!(
@@ -371,7 +371,7 @@ struct Shown<'a> {
     last_flaky: Option<String>,
 }
 
-fn as_json(what: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) -> String {
+fn as_json(view: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) -> String {
     let utc = |seconds: u64| {
         if seconds == 0 {
             return None;
@@ -380,7 +380,7 @@ fn as_json(what: HistoryView, all: &[(String, Vec<TestHistory>)], limit: usize) 
     };
     let mut shown = Vec::new();
     for (configuration, kept) in all {
-        for test in sorted(what, kept).into_iter().take(limit) {
+        for test in sorted(view, kept).into_iter().take(limit) {
             let TestHistory { id, record, .. } = test;
             shown.push(Shown {
                 configuration,

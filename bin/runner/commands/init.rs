@@ -91,11 +91,11 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     let mut args = Args::default();
     args.tree.root = Some(root.clone());
-    let own = resolve(&args, &Mode::Inquiry, environment, &|_| ())?.subject;
+    let subject = resolve(&args, &Mode::Inquiry, environment, &|_| ())?.subject;
     project.has_users_test262 =
-        own.suites.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
+        subject.suites.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
     // The environment and the user's settings can also specify an engine.
-    let configured = own
+    let configured = subject
         .builds
         .shell
         .filter(|shell| shell != BUILTIN)
@@ -495,8 +495,8 @@ fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
 }
 
 fn is_this_program(path: &Path) -> bool {
-    let own = std::env::current_exe().and_then(std::fs::canonicalize);
-    own.is_ok_and(|own| path.canonicalize().is_ok_and(|path| path == own))
+    let current_exe = std::env::current_exe().and_then(std::fs::canonicalize);
+    current_exe.is_ok_and(|current_exe| path.canonicalize().is_ok_and(|path| path == current_exe))
 }
 
 /// Whether a program is named after a built-in host, its project, or JavaScript.

@@ -268,9 +268,9 @@ fn tests(plan: &Plan, format: ListFormat, order: Option<&[CaseId]>) -> io::Resul
     let mut listing: Box<dyn Iterator<Item = Listed> + Send> =
         Box::new(tree.listing().filter(wanted));
     if let Some(order) = order {
-        let places: HashMap<CaseId, usize> = order.iter().copied().zip(0..).collect();
+        let positions: HashMap<CaseId, usize> = order.iter().copied().zip(0..).collect();
         let mut all: Vec<Listed> = listing.collect();
-        all.sort_by_cached_key(|listed| places.get(&listed.id).copied().unwrap_or(usize::MAX));
+        all.sort_by_cached_key(|listed| positions.get(&listed.id).copied().unwrap_or(usize::MAX));
         listing = Box::new(all.into_iter());
     }
     match format {
@@ -367,7 +367,7 @@ impl<'a> ListedTest<'a> {
         self.argv = case.relative_args().collect();
         self.env = Cow::Borrowed(&case.env);
         self.timeout = case.timeout.as_secs_f64();
-        self.expected = case.expectation.words();
+        self.expected = case.expectation.outcome_names();
         self.slow = case.slow;
         self.of_node = case
             .process

@@ -45,7 +45,9 @@ pub fn main(args: &Args, mode: &Mode, environment: &Environment) -> Result<ExitC
             .exit_code),
         Mode::UntilFail => Ok(until_fail::main(&request)),
         Mode::Watch => Ok(watch::main(args, &request, &print_note_once)),
-        Mode::Debug(words) => debugger::main(words, &request, &exit_on_signal()?),
+        Mode::Debug(debugger_command) => {
+            debugger::main(debugger_command, &request, &exit_on_signal()?)
+        }
         Mode::List(listing) => exit_on_signal().and_then(|_| list::main(*listing, &request)),
         Mode::Verify => exit_on_signal().and_then(|_| verify::main(&request)),
         Mode::Peers => exit_on_signal().and_then(|_| peers::main(&request)),

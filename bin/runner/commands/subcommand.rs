@@ -52,15 +52,15 @@ pub fn find(args: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, Su
             .first()
             .map(|name| name.to_string_lossy())
             .unwrap_or_default();
-        return Ok(Some((known(&name)?, &rest[1..])));
+        return Ok(Some((subcommand_named(&name)?, &rest[1..])));
     }
     if let Some(name) = first
         .strip_prefix(OPTION)
         .and_then(|rest| rest.strip_prefix('='))
     {
-        return Ok(Some((known(name)?, rest)));
+        return Ok(Some((subcommand_named(name)?, rest)));
     }
-    Ok(known(&first).ok().map(|name| (name, rest)))
+    Ok(subcommand_named(&first).ok().map(|name| (name, rest)))
 }
 
 /// Checks that the first argument is not both a subcommand and a suite. `here` is the current
@@ -70,7 +70,7 @@ pub fn find(args: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, Su
 /// [`SubcommandError::Ambiguous`]
 pub fn check_not_a_suite(args: &[OsString], here: &Path) -> Result<(), SubcommandError> {
     if let Some((first, rest)) = args.split_first()
-        && let Ok(name) = known(&first.to_string_lossy())
+        && let Ok(name) = subcommand_named(&first.to_string_lossy())
         && let Some(suite) = suite(name, rest, here)
     {
         return Err(SubcommandError::Ambiguous { name, suite });
@@ -78,8 +78,10 @@ pub fn check_not_a_suite(args: &[OsString], here: &Path) -> Result<(), Subcomman
     Ok(())
 }
 
-fn known(name: &str) -> Result<&'static str, SubcommandError> {
-    let found = SUBCOMMANDS.into_iter().find(|known| *known == name);
+fn subcommand_named(name: &str) -> Result<&'static str, SubcommandError> {
+    let found = SUBCOMMANDS
+        .into_iter()
+        .find(|subcommand| *subcommand == name);
     found.ok_or_else(|| SubcommandError::Unknown {
         name: name.to_owned(),
     })

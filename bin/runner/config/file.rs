@@ -34,12 +34,12 @@ pub struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// Reads a file if it exists. If `way_out` (the advice to show in the error) is given, the file
+    /// Reads a file if it exists. If `remedy` (the advice to show in the error) is given, the file
     /// must be owned by the user or root.
     ///
     /// # Errors
     /// [`ConfigError`] if the file cannot be read, belongs to another user, or is invalid.
-    pub fn read(path: PathBuf, way_out: Option<&'static str>) -> Result<Option<Self>, ConfigError> {
+    pub fn read(path: PathBuf, remedy: Option<&'static str>) -> Result<Option<Self>, ConfigError> {
         let unreadable = |source| ConfigError::Read {
             path: path.clone(),
             source,
@@ -48,10 +48,10 @@ impl ConfigFile {
         // Also check the owner of the opened file, since the path may refer to a different file by
         // now.
         let of_opened = || other_owner(&opened.as_ref().ok()?.as_ref()?.1);
-        if let Some(way_out) = way_out
-            && let Some(uid) = owner(&path).or_else(of_opened)
+        if let Some(remedy) = remedy
+            && let Some(uid) = other_owner_of_path(&path).or_else(of_opened)
         {
-            return Err(ConfigError::OtherOwner { path, uid, way_out });
+            return Err(ConfigError::OtherOwner { path, uid, remedy });
         }
         let Some((file, found)) = opened.map_err(unreadable)? else {
             return Ok(None);
@@ -127,7 +127,7 @@ impl ConfigFile {
 }
 
 /// Returns the uid if another user owns the file or the symlink that leads to it.
-pub fn owner(path: &Path) -> Option<u32> {
+pub fn other_owner_of_path(path: &Path) -> Option<u32> {
     let found = path.symlink_metadata().ok()?;
     let target = || found.is_symlink().then(|| path.metadata().ok()).flatten();
     other_owner(&found).or_else(|| other_owner(&target()?))

@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
 
-pub use self::file::{ConfigFile, owner};
+pub use self::file::{ConfigFile, other_owner_of_path};
 use self::file::{TreePermissions, without_values};
 use super::args::settings::{ALIASES, Settings};
 use crate::options::{ConfigError, Entries, Section, environment, hint_for, merge_layers, upper};
@@ -45,7 +45,7 @@ pub struct Sources<'a> {
     /// The user's own file.
     pub user_file: UserFile<'a>,
     /// Whether `runner.toml` is read.
-    pub file: bool,
+    pub reads_files: bool,
     /// The profile selected by `--profile`.
     pub profile: Option<&'a str>,
     /// The environment.
@@ -112,12 +112,12 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let named = named.map(|(_, value)| with_bytes_shown(value.as_encoded_bytes()).into_owned());
     let profile = match sources.profile {
         Some(name) => Some(name.to_owned()),
-        None if sources.file => named,
+        None if sources.reads_files => named,
         // --no-config also ignores the profile variable.
         None => None,
     };
     let (variables, warnings) = variable_layers(sources.variables)?;
-    let mut layers = if sources.file {
+    let mut layers = if sources.reads_files {
         file_layers(sources, profile.as_deref())?
     } else {
         Vec::new()
@@ -208,8 +208,11 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
 /// Renames a variable that uses an alias to its setting's canonical name.
 fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
     let variable = |key: &str| format!("{VARIABLE_PREFIX}__{}", upper(key));
-    let own = ALIASES.iter().find(|(alias, _)| name == *variable(alias));
-    (own.map_or(name, |(_, key)| variable(key).into()), value)
+    let renaming = ALIASES.iter().find(|(alias, _)| name == *variable(alias));
+    (
+        renaming.map_or(name, |(_, key)| variable(key).into()),
+        value,
+    )
 }
 
 /// Returns the test262 checkout that a project's `runner.toml` specifies, if the file is valid and
@@ -237,9 +240,9 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
 /// profiles in the same order.
 fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table>, ConfigError> {
     let mut user = sources.user_file.read()?;
-    let way_out = "if you trust it, pass the checkout to --root; --no-config ignores it";
+    let remedy = "if you trust it, pass the checkout to --root; --no-config ignores it";
     let path = sources.root.join(SETTINGS_FILE);
-    let tree = ConfigFile::read(path, (!sources.root_given).then_some(way_out))?;
+    let tree = ConfigFile::read(path, (!sources.root_given).then_some(remedy))?;
     // The user's test262 checkout must not be added to a project that has other suites.
     let names_suites = |file: &ConfigFile| {
         ["gtest", "test-root", "wpt"]
@@ -295,7 +298,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
         let file = tree
             .or(user)
             .ok_or_else(|| ConfigError::NoFile(name.to_owned()))?;
-        let hint = other_profiles(name, &file.profiles.keys().cloned().collect::<Vec<_>>());
+        let hint = profile_hint(name, &file.profiles.keys().cloned().collect::<Vec<_>>());
         return Err(ConfigError::Profile {
             name: name.to_owned(),
             path: file.path,
@@ -307,7 +310,7 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
 }
 
 /// Suggests the closest profile name, or else lists all profiles.
-fn other_profiles(name: &str, known: &[String]) -> String {
+fn profile_hint(name: &str, known: &[String]) -> String {
     match hint_for(name, known) {
         hint if !hint.is_empty() => hint,
         _ if known.is_empty() => "; it has none".into(),
@@ -418,7 +421,7 @@ fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
 
 /// Removes `[remote]` from all layers below one that specifies a different server.
 fn drop_remote_of_other_servers(layers: &mut [Table]) {
-    let mut known = None;
+    let mut previous_url = None;
     for at in 0..layers.len() {
         let url = layers[at]
             .get(SECTION)
@@ -426,9 +429,9 @@ fn drop_remote_of_other_servers(layers: &mut [Table]) {
         let Some(url) = url.and_then(|url| url.parse::<RemoteUrl>().ok()) else {
             continue;
         };
-        if known
+        if previous_url
             .replace(url.clone())
-            .is_some_and(|known| !known.is_same_server(&url))
+            .is_some_and(|previous_url| !previous_url.is_same_server(&url))
         {
             for layer in &mut layers[..at] {
                 if let Some(Value::Table(settings)) = layer.get_mut(SECTION) {
@@ -474,7 +477,7 @@ mod tests {
             root: root.path(),
             root_given: true,
             user_file: UserFile::In(None),
-            file: !args.tree.no_config,
+            reads_files: !args.tree.no_config,
             profile: args.tree.profile.as_deref(),
             variables: &variables,
             options: args.settings,
@@ -670,7 +673,7 @@ mod tests {
             root: root.path(),
             root_given: true,
             user_file: UserFile::In(None),
-            file: true,
+            reads_files: true,
             profile: None,
             variables: &[],
             options,

@@ -12,7 +12,7 @@ use flotilla_run::request::{
     BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, LiveOptions,
     Machines, Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
-use flotilla_scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmResults;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
 use flotilla_suites::{Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, V8Options};
 
@@ -105,7 +105,7 @@ impl ResolveInputs<'_> {
         let quick = args.quickcheck.then_some(Filter::Skip);
         Selection {
             // No substring matching for a test list, or for a misplaced subcommand.
-            may_be_part: args.test_list.is_none()
+            allows_substring: args.test_list.is_none()
                 && *self.mode != Mode::Verify
                 && subcommands.is_empty(),
             tests,
@@ -225,10 +225,10 @@ impl ResolveInputs<'_> {
         });
         let confirm_failures = match settings.confirm_failures {
             // Only this machine has the baseline, so every failure on a peer must be rerun here.
-            _ if baseline.is_some() => ConfirmFailures::All,
-            None | Some(Confirm::Auto) => ConfirmFailures::Auto,
-            Some(Confirm::All) => ConfirmFailures::All,
-            Some(Confirm::Off) => ConfirmFailures::Off,
+            _ if baseline.is_some() => ConfirmResults::All,
+            None | Some(Confirm::Auto) => ConfirmResults::Auto,
+            Some(Confirm::All) => ConfirmResults::All,
+            Some(Confirm::Off) => ConfirmResults::Off,
         };
         let default_list_timeout = (*mode == Mode::Verify).then_some(VERIFY_TIMEOUT);
         Policy {
@@ -400,7 +400,7 @@ impl ResolveInputs<'_> {
             if remote
                 .url
                 .as_ref()
-                .is_some_and(|known| !known.value.is_same_server(&url.value))
+                .is_some_and(|configured| !configured.value.is_same_server(&url.value))
             {
                 remote = RemoteTable::default();
             }
@@ -442,7 +442,7 @@ impl ResolveInputs<'_> {
             },
             opens_html: control.open,
             updates_expected: args.special.updates_expected(),
-            keeps_exit_code: args.special.regenerate_expected_files,
+            fails_despite_update: args.special.regenerate_expected_files,
             github,
             history: !settings.no_history,
             record: !settings.no_history && !settings.no_record,
@@ -468,11 +468,12 @@ impl ResolveInputs<'_> {
             .expectations
             .iter()
             .map(PathBuf::as_path);
-        let own = lists.rfind(|list| may_be_plain_list(list) && !list.ends_with(QUICKJS_ERRORS));
+        let plain_list =
+            lists.rfind(|list| may_be_plain_list(list) && !list.ends_with(QUICKJS_ERRORS));
         let list = self
             .located
             .root
-            .join(own.unwrap_or(KNOWN_FAILURES.as_ref()));
+            .join(plain_list.unwrap_or(KNOWN_FAILURES.as_ref()));
         let here = self.environment.here.as_deref().unwrap_or(Path::new(""));
         Some(list.strip_prefix(here).unwrap_or(&list).to_owned())
     }

@@ -17,7 +17,7 @@ use flotilla_suites::{Layout, SETTINGS_FILE, find_root, is_google_test, is_test2
 
 use super::error::ResolveError;
 use crate::runner::args::Args;
-use crate::runner::config::{self, owner};
+use crate::runner::config::{self, other_owner_of_path};
 
 /// The checkout that a command line refers to.
 #[derive(Default)]
@@ -171,13 +171,13 @@ const MARKER_FILES: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.js
 /// Returns the paths that make up the root, its suites and its builds. Most of them do not exist.
 fn key_paths(root: &Path) -> Vec<PathBuf> {
     let mut paths = vec![root.to_owned()];
-    for place in SEARCHED_DIRS.map(|name| root.join(name)) {
-        let entries = fs::read_dir(&place).into_iter().flatten().flatten();
+    for searched_dir in SEARCHED_DIRS.map(|name| root.join(name)) {
+        let entries = fs::read_dir(&searched_dir).into_iter().flatten().flatten();
         let below = entries.filter(|entry| !entry.file_type().is_ok_and(|kind| kind.is_file()));
         // Skip the history directory: it has its own ownership checks, and a run can proceed
         // without it.
         let below = below.filter(|entry| entry.file_name() != BUILD_HISTORY_DIR);
-        for dir in std::iter::once(place).chain(below.map(|entry| entry.path())) {
+        for dir in std::iter::once(searched_dir).chain(below.map(|entry| entry.path())) {
             let mut status = dir.file_name().unwrap_or_default().to_owned();
             status.push(".status");
             paths.push(dir.clone());
@@ -194,7 +194,7 @@ fn key_paths(root: &Path) -> Vec<PathBuf> {
 /// [`ResolveError::Foreign`] with the first path that belongs to another user.
 fn check_owners(root: &Path) -> Result<(), ResolveError> {
     for path in key_paths(root) {
-        if let Some(uid) = owner(&path) {
+        if let Some(uid) = other_owner_of_path(&path) {
             let root = root.to_owned();
             return Err(ResolveError::Foreign { root, path, uid });
         }

@@ -109,7 +109,7 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
             Some(view) => UserFile::Passed(view.user_config.as_ref()),
             None => UserFile::In(environment.config_directory.as_deref()),
         },
-        file: !args.tree.no_config,
+        reads_files: !args.tree.no_config,
         profile: args.tree.profile.as_deref(),
         variables: &environment.variables,
         options,
@@ -134,7 +134,7 @@ fn reject_without_settings(
         ..Located::default()
     };
     let sources = Sources {
-        file: false,
+        reads_files: false,
         profile: None,
         ..sources(args, &located, environment)
     };

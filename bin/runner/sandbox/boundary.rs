@@ -69,7 +69,7 @@ const REPORTS: [&str; 13] = [
 ];
 /// The options that specify a location for new files. The sandbox would have to expose a whole
 /// directory, so it must be inside the checkout.
-const OUTPUT_PLACES: [&str; 4] = ["keep-compiled", "temp-dir", "sancov-dir", "output"];
+const OUTPUT_LOCATIONS: [&str; 4] = ["keep-compiled", "temp-dir", "sancov-dir", "output"];
 
 /// The environment variables that `runner` needs, besides its settings and those that [affect
 /// output](affects_output).
@@ -315,7 +315,7 @@ impl<'a> Boundary<'a> {
     /// Adds the reports outside the checkout, and creates them, since only an existing file can be
     /// mounted.
     fn add_outputs(&mut self, options: &UserOptions) -> Result<(), SandboxError> {
-        for key in OUTPUT_PLACES {
+        for key in OUTPUT_LOCATIONS {
             for path in options.all(key).filter_map(|option| self.absolute(option)) {
                 if !self.resolver.passes_through_checkout(&path) {
                     return Err(PathProblem::NotInCheckout(key).at(&path));
@@ -553,7 +553,7 @@ mod tests {
             &INPUTS[..],
             &INPUT_FILES,
             &REPORTS,
-            &OUTPUT_PLACES,
+            &OUTPUT_LOCATIONS,
             &neither,
         ]
         .concat();

@@ -38,15 +38,15 @@ pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, runnin
         ctx.catch();
         "<the exception cannot be converted to a string>".into()
     });
-    let own = stack(ctx, exception);
-    let noted = host.last_thrown.frames_of(ctx, exception);
-    let position = own
+    let own_stack = stack(ctx, exception);
+    let recorded_stack = host.last_thrown.frames_of(ctx, exception);
+    let position = own_stack
         .as_deref()
         .and_then(first_position)
-        .or(noted.as_deref().and_then(first_position));
+        .or(recorded_stack.as_deref().and_then(first_position));
     // As in d8, a primitive has no stack.
     let stack = if exception.is_object() {
-        own.or(noted)
+        own_stack.or(recorded_stack)
     } else {
         None
     };
@@ -121,11 +121,11 @@ fn first_position(stack: &str) -> Option<Position> {
 
 /// Parses the position in `f (file:line:column)` or `file:line:column`.
 fn frame_position(frame: &str) -> Option<Position> {
-    let place = match frame.strip_suffix(')') {
+    let location = match frame.strip_suffix(')') {
         Some(inner) => inner.split_once(" (")?.1,
         None => frame,
     };
-    let (rest, column) = place.rsplit_once(':')?;
+    let (rest, column) = location.rsplit_once(':')?;
     let (file, line) = rest.rsplit_once(':')?;
     Some(Position {
         file: file.to_owned(),

@@ -41,12 +41,12 @@ pub fn serve() -> io::Result<()> {
 
 /// The cache key of a prepared realm: the options without their sources, and the harness's path and
 /// source.
-type RealmKind = (Options, Option<(PathBuf, String)>);
+type RealmKey = (Options, Option<(PathBuf, String)>);
 
 #[derive(Default)]
 struct Realms {
-    /// `None` for a kind that cannot be prepared.
-    prepared: Vec<(RealmKind, Option<Realm>)>,
+    /// `None` for a realm that cannot be prepared.
+    prepared: Vec<(RealmKey, Option<Realm>)>,
     /// Hashes of the candidate harnesses seen so far.
     seen: HashSet<u64>,
 }
@@ -61,22 +61,23 @@ impl Realms {
             }
             _ => None,
         };
-        let with_harness = harness.and_then(|harness| self.find((options.clone(), Some(harness))));
+        let with_harness =
+            harness.and_then(|harness| self.find_or_create((options.clone(), Some(harness))));
         if with_harness.is_some() {
             groups[0].remove(0);
         }
-        let at = with_harness.or_else(|| self.find((options, None)))?;
+        let at = with_harness.or_else(|| self.find_or_create((options, None)))?;
         Some((self.prepared[at].1.as_ref()?, groups))
     }
 
-    /// Returns the index of a realm of this kind, creating the realm if it is worth caching.
-    fn find(&mut self, kind: RealmKind) -> Option<usize> {
-        let known = self.prepared.iter().position(|(other, _)| *other == kind);
+    /// Returns the index of the realm with this key, creating the realm if it is worth caching.
+    fn find_or_create(&mut self, key: RealmKey) -> Option<usize> {
+        let known = self.prepared.iter().position(|(other, _)| *other == key);
         let at = known.unwrap_or(self.prepared.len());
         if known.is_none() {
             // A script that is listed first in only one command is a test, not a harness, so wait
             // until it is seen a second time.
-            let is_worthwhile = match &kind.1 {
+            let is_worthwhile = match &key.1 {
                 Some(harness) => {
                     at < MAX_HARNESSES && !self.seen.insert(self.seen.hasher().hash_one(harness))
                 }
@@ -86,8 +87,8 @@ impl Realms {
                 return None;
             }
             // Cache failures too, to avoid retrying for every test.
-            let realm = Realm::prepared(kind.0.clone(), kind.1.clone());
-            self.prepared.push((kind, realm));
+            let realm = Realm::prepared(key.0.clone(), key.1.clone());
+            self.prepared.push((key, realm));
         }
         self.prepared[at].1.is_some().then_some(at)
     }

@@ -34,30 +34,32 @@ pub fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     define(&globals, "write", printer(host, false, false))?;
     define(&globals, "printErr", printer(host, true, true))?;
     define(&globals, "load", loader(host))?;
-    let own = Rc::clone(host);
+    let shared_host = Rc::clone(host);
     define(
         &globals,
         "read",
-        move |ctx: Ctx<'js>, path: String, format: Opt<String>| read(ctx, &own, &path, format),
+        move |ctx: Ctx<'js>, path: String, format: Opt<String>| {
+            read(ctx, &shared_host, &path, format)
+        },
     )?;
-    let own = Rc::clone(host);
+    let shared_host = Rc::clone(host);
     define(
         &globals,
         "readbuffer",
-        move |ctx: Ctx<'js>, path: String| read_buffer(ctx, &own, &path),
+        move |ctx: Ctx<'js>, path: String| read_buffer(ctx, &shared_host, &path),
     )?;
-    let own = Rc::clone(host);
-    define(&globals, "readline", move || read_line(&own))?;
+    let shared_host = Rc::clone(host);
+    define(&globals, "readline", move || read_line(&shared_host))?;
     define(&globals, "version", || VERSION)?;
-    let own = Rc::clone(host);
+    let shared_host = Rc::clone(host);
     define(&globals, "quit", move |code: Opt<Coerced<i32>>| {
-        if own.allow_side_effect() {
-            own.output.flush();
+        if shared_host.allow_side_effect() {
+            shared_host.output.flush();
             std::process::exit(code.0.map_or(0, |code| code.0));
         }
     })?;
-    let own = Rc::clone(host);
-    let random = Function::new(ctx.clone(), move || own.random())?;
+    let shared_host = Rc::clone(host);
+    let random = Function::new(ctx.clone(), move || shared_host.random())?;
     // Unlike a function created by the bindings, a bound function passes test262's checks for
     // built-ins.
     let bound: Function<'js> = random
@@ -66,12 +68,12 @@ pub fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     globals
         .get::<_, Object<'js>>("Math")?
         .set("random", bound.with_name("random")?)?;
-    let timers = Rc::clone(host);
+    let shared_host = Rc::clone(host);
     define(
         &globals,
         "setTimeout",
         move |task: Persistent<Function<'static>>| {
-            timers.tasks.borrow_mut().push_back(task);
+            shared_host.tasks.borrow_mut().push_back(task);
             0
         },
     )?;
@@ -157,11 +159,11 @@ pub fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Resul
     }
     for _ in 0..MAX_REALMS {
         let context = Context::full(runtime)?;
-        let own = context.with(|ctx| {
+        let host_object = context.with(|ctx| {
             define_print(&ctx, host)?;
             Ok::<_, rquickjs::Error>(Persistent::save(&ctx, install_test262(&ctx, host)?))
         })?;
-        host.realms.borrow_mut().push(own);
+        host.realms.borrow_mut().push(host_object);
         // Like the main realm, it is never freed.
         std::mem::forget(context);
     }
@@ -170,27 +172,31 @@ pub fn prepare_realms(runtime: &Runtime, host: &Rc<Host>, source: &str) -> Resul
 
 /// Defines `$262` in the realm's global object.
 fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> {
-    let own = Object::new(ctx.clone())?;
-    own.set("global", ctx.globals())?;
-    define(&own, "gc", |ctx: Ctx<'_>| ctx.run_gc())?;
-    define(&own, "detachArrayBuffer", |mut buffer: ArrayBuffer<'_>| {
-        buffer.detach();
-    })?;
-    let realms = Rc::clone(host);
-    define(&own, "createRealm", move |ctx: Ctx<'js>| {
-        create_realm(&ctx, &realms)
+    let host_object = Object::new(ctx.clone())?;
+    host_object.set("global", ctx.globals())?;
+    define(&host_object, "gc", |ctx: Ctx<'_>| ctx.run_gc())?;
+    define(
+        &host_object,
+        "detachArrayBuffer",
+        |mut buffer: ArrayBuffer<'_>| {
+            buffer.detach();
+        },
+    )?;
+    let shared_host = Rc::clone(host);
+    define(&host_object, "createRealm", move |ctx: Ctx<'js>| {
+        create_realm(&ctx, &shared_host)
     })?;
     // A native function runs in its caller's realm, so wrap it in a JavaScript function from this
     // realm.
-    let scripts = Rc::clone(host);
+    let shared_host = Rc::clone(host);
     let run = Function::new(ctx.clone(), move |ctx: Ctx<'js>, code: Coerced<String>| {
-        scripts.run_script(&ctx, "evalScript", code.0)
+        shared_host.run_script(&ctx, "evalScript", code.0)
     })?;
-    let caller: Function<'js> =
+    let make_wrapper: Function<'js> =
         ctx.eval("(run) => function evalScript(code) { return run(code); }")?;
-    own.set("evalScript", caller.call::<_, Function<'js>>((run,))?)?;
-    define_non_enumerable(ctx, "$262", own.clone().into_value())?;
-    Ok(own)
+    host_object.set("evalScript", make_wrapper.call::<_, Function<'js>>((run,))?)?;
+    define_non_enumerable(ctx, "$262", host_object.clone().into_value())?;
+    Ok(host_object)
 }
 
 fn create_realm<'js>(ctx: &Ctx<'js>, host: &Host) -> Result<Object<'js>> {

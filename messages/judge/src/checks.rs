@@ -278,10 +278,10 @@ const LATE_FAILURE: &str = r"\[       OK \] (?s:.*): Failure\r?$";
 fn google_test_skipped(name: &str) -> Vec<String> {
     // `GTEST_SKIP()` prints `FILE:LINE: Skipped` and its message before the SKIPPED line. Capture
     // that message as the skip reason.
-    let own = regex::escape(name);
+    let escaped_name = regex::escape(name);
     let mut patterns = vec![
         format!(
-            r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{own}(?: \(\d+ ms\))?\r?$"
+            r"(?:: Skipped\n(.*)\n(?s:.*?))?^{COLOR}\[  SKIPPED \] {COLOR}{escaped_name}(?: \(\d+ ms\))?\r?$"
         ),
         // If the global environment skips, GoogleTest does not start any test.
         r"Global test environment set-up\.\n.*: Skipped\n(.*)".into(),

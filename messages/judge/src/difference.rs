@@ -187,17 +187,17 @@ impl<'a> DiffInput<'a> {
                 .and_then(Option::as_ref)
                 .is_some_and(|pattern| pattern.is_match(line))
         };
-        let number = |(at, line): (usize, &Cow<'_, str>)| {
+        let id_of = |(at, line): (usize, &Cow<'_, str>)| {
             let mut near = (0..=MAX_LINE_DISTANCE)
                 .flat_map(|away| [at.checked_add(away), at.checked_sub(away)])
                 .flatten();
-            let found = near.find(|place| fits(line, *place));
+            let found = near.find(|index| fits(line, *index));
             // A line that matches no template line is given a unique id above the template's range.
             found
-                .and_then(|place| wanted_ids.get(place).copied())
+                .and_then(|index| wanted_ids.get(index).copied())
                 .unwrap_or(wanted.len() + at)
         };
-        let actual_ids = actual.iter().enumerate().map(number).collect();
+        let actual_ids = actual.iter().enumerate().map(id_of).collect();
         Self {
             wanted,
             actual,
@@ -255,7 +255,7 @@ impl<'a> DiffInput<'a> {
         let (Some(first), Some(last)) = (ops.first(), ops.last()) else {
             return Vec::new();
         };
-        let place = |range: Range<usize>| {
+        let format_range = |range: Range<usize>| {
             let start = range.start + self.skipped;
             let length = range.len();
             match length {
@@ -264,8 +264,8 @@ impl<'a> DiffInput<'a> {
                 _ => format!("{},{length}", start + 1),
             }
         };
-        let old = place(first.old_range().start..last.old_range().end);
-        let new = place(first.new_range().start..last.new_range().end);
+        let old = format_range(first.old_range().start..last.old_range().end);
+        let new = format_range(first.new_range().start..last.new_range().end);
         let mut lines = vec![format!("@@ -{old} +{new} @@")];
         for op in ops {
             let wanted = self.wanted.get(op.old_range()).unwrap_or_default();

@@ -74,19 +74,19 @@ fn broken_harness<'t>(First { captures, text }: &First<'t>) -> Option<&'t str> {
         .lines()
         .filter(|line| line.starts_with("    at "))
         .peekable();
-    let is_known = frames.peek().is_some() || kind.as_str() == "SyntaxError";
+    let is_attributable = frames.peek().is_some() || kind.as_str() == "SyntaxError";
     // The harness was still loading if the outermost frame is one of its top-level scripts. That
     // frame can also be a function, if the trace is truncated or the code ran as a callback.
     let is_loading = |frame: &str| {
         harness_file(frame).is_some() && (!frame.ends_with(')') || frame.contains("<eval>"))
     };
-    (is_known && frames.last().is_none_or(is_loading)).then_some(file)
+    (is_attributable && frames.last().is_none_or(is_loading)).then_some(file)
 }
 
 /// Returns the name of the file in `PATH:LINE` if it is part of test262's harness or of V8's
 /// additions to it.
-fn harness_file(place: &str) -> Option<&str> {
-    let (file, _) = place.rsplit_once("test262/")?.1.split_once(':')?;
+fn harness_file(location: &str) -> Option<&str> {
+    let (file, _) = location.rsplit_once("test262/")?.1.split_once(':')?;
     file.strip_prefix("data/harness/")
         .or_else(|| (!file.contains('/')).then_some(file))
 }

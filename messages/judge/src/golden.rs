@@ -172,11 +172,11 @@ pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
         return text.split(|byte| *byte == b'\n').collect();
     }
     let mut lines: Vec<&[u8]> = split_lines(text).map(rstrip).collect();
-    let full = lines
+    let trimmed_len = lines
         .iter()
         .rposition(|line| !line.is_empty())
         .map_or(0, |last| last + 1);
-    lines.truncate(full);
+    lines.truncate(trimmed_len);
     lines
 }
 

@@ -15,7 +15,7 @@ use regex::bytes::Captures;
 use crate::crash::is_abnormal_exit;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
-use crate::reason::{hunks, own_line, without_scratch_paths};
+use crate::reason::{hunk_lines, test_file_line, without_scratch_paths};
 use crate::text::constant_regex;
 
 /// The number of trailing lines that identify a failure with no recognised message.
@@ -173,11 +173,11 @@ struct Reader<'a> {
 impl Reader<'_> {
     /// Reads the diff between a stream and the expected file, ignoring context lines.
     fn read_difference(&mut self, difference: &str, stream: &Captured) {
-        for line in hunks(difference).filter(|line| !line.starts_with(' ')) {
+        for line in hunk_lines(difference).filter(|line| !line.starts_with(' ')) {
             self.symptoms.messages.push(self.masks.apply(line));
         }
         // A long diff is truncated, so the omitted text is only available from the stream itself.
-        if hunks(difference).any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[...")) {
+        if hunk_lines(difference).any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[...")) {
             let lines = stream.text();
             let masked = lines.lines().map(|line| self.masks.apply(line));
             self.symptoms.hints.extend(masked);
@@ -221,7 +221,7 @@ impl Reader<'_> {
                     0
                 }
             };
-            self.read_places(&text[first_assertion.map_or(start, |first| first.min(start))..]);
+            self.read_locations(&text[first_assertion.map_or(start, |first| first.min(start))..]);
             // More assertions may have failed in the truncated part.
             if stream.cut() > 0 {
                 let has_assertions = !error_report::continuing(&stream.bytes).is_empty();
@@ -285,7 +285,7 @@ impl Reader<'_> {
             // only the stack distinguishes them.
             let names_file = group(&ending.groups, "file").is_some_and(|file| !file.is_empty());
             let after = &text[ending.whole().start()..];
-            let is_located = names_file || own_line(self.case, after).is_some();
+            let is_located = names_file || test_file_line(self.case, after).is_some();
             self.symptoms.is_explained |= is_located;
             self.symptoms.is_crash |= !is_located;
             // Aborts of one kind, such as out-of-memory, share their top frames and differ only in
@@ -330,7 +330,7 @@ impl Reader<'_> {
     }
 
     /// Records the source locations that `text` mentions.
-    fn read_places(&mut self, text: &[u8]) {
+    fn read_locations(&mut self, text: &[u8]) {
         let lossy = String::from_utf8_lossy(text);
         let Some(file) = self.case.source_file() else {
             // The test is compiled into its binary. A different line number may mean a different

@@ -52,7 +52,7 @@ pub use judging::{Judging, LongStream, judge, remove_reports};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
 pub use reason::{
-    FailedAttempt, NativeFrame, has_native_stack, hunks, is_about_stderr, own_line,
+    FailedAttempt, NativeFrame, has_native_stack, hunk_lines, is_about_stderr, test_file_line,
     without_scratch_paths,
 };
 pub use regexes::RegexCache;

@@ -71,10 +71,10 @@ impl<'a> LineReader<'a> {
             .position(|byte| *byte == b'\n' || python && *byte == b'\r')
         {
             self.end_line(&piece[..end]);
-            let returned = piece[end] == b'\r';
+            let is_carriage_return = piece[end] == b'\r';
             piece = &piece[end + 1..];
-            self.after_return = returned && piece.is_empty();
-            if returned {
+            self.after_return = is_carriage_return && piece.is_empty();
+            if is_carriage_return {
                 piece = piece.strip_prefix(b"\n").unwrap_or(piece);
             }
         }
@@ -156,12 +156,12 @@ impl<'a> Comparison<'a> {
         self.difference.is_some()
     }
 
-    /// Compares the next line. `fits` returns whether it matches the given expected line, or an
+    /// Compares the next line. `matches` returns whether it matches the given expected line, or an
     /// error if that line is invalid.
     pub(super) fn line(
         &mut self,
         line: &[u8],
-        fits: impl FnOnce(&[u8]) -> Result<bool, TemplateError>,
+        matches: impl FnOnce(&[u8]) -> Result<bool, TemplateError>,
     ) {
         self.expected_if_no_output = None;
         if self.differs() {
@@ -174,7 +174,7 @@ impl<'a> Comparison<'a> {
         if self.number == 1 && line.is_empty() {
             self.expected_if_no_output = expected;
         }
-        match expected.map_or(Ok(false), fits) {
+        match expected.map_or(Ok(false), matches) {
             Ok(true) => {}
             Ok(false) => self.difference = Some(self.described(line, expected)),
             Err(why) => {

@@ -20,7 +20,7 @@ const PATH_REST: &str = r#"[^\s'"`:,;()<>\[\]]*"#;
 
 /// Matches a location in native code. `name` captures the file name without its directory, and
 /// `line` the line number.
-static NATIVE_PLACE: LazyLock<Regex> = LazyLock::new(|| {
+static NATIVE_LOCATION: LazyLock<Regex> = LazyLock::new(|| {
     let name = format!(r"[0-9A-Za-z_+.-]+\.(?:{NATIVE_SOURCE})");
     let line = r"(?::|, line )(?<line>[0-9]+)(?::[0-9]+)?";
     constant_regex(&format!(
@@ -152,7 +152,7 @@ impl Masks {
     pub(super) fn apply(&self, line: &str) -> String {
         // Mask source locations first, because an engine may have been built anywhere, even in a
         // temporary directory.
-        let mut line = NATIVE_PLACE
+        let mut line = NATIVE_LOCATION
             .replace_all(line.trim_end(), "$name:N")
             .into_owned();
         for (pattern, replacement) in self.paths.iter().chain(RULES.iter()) {
@@ -183,6 +183,6 @@ pub(super) fn compared_values(text: &str) -> impl Iterator<Item = String> {
 
 /// Returns the native code locations that `text` mentions, such as `a.cc:12`.
 pub(super) fn native_places(text: &str) -> impl Iterator<Item = String> {
-    let places = NATIVE_PLACE.captures_iter(text);
+    let places = NATIVE_LOCATION.captures_iter(text);
     places.map(|place| format!("{}:{}", &place["name"], &place["line"]))
 }

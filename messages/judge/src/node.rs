@@ -100,11 +100,11 @@ pub(super) fn compared_lines<'t>(
     text: &'t [u8],
 ) -> impl Iterator<Item = &'t [u8]> + use<'t> {
     let terminal = template.terminal;
-    let counts = |line: &&[u8]| {
+    let is_compared = |line: &&[u8]| {
         !(strip(line).is_empty() || line.starts_with(b"==") || line.starts_with(b"**"))
     };
     split_lines(text)
-        .filter(counts)
+        .filter(is_compared)
         .map(move |line| if terminal { rstrip(line) } else { line })
 }
 

@@ -259,7 +259,7 @@ impl Decoder {
     fn read(&mut self, piece: &[u8]) -> String {
         let mut bytes = std::mem::take(&mut self.pending);
         bytes.extend_from_slice(piece);
-        self.pending = bytes.split_off(bytes.len() - unfinished(&bytes));
+        self.pending = bytes.split_off(bytes.len() - incomplete_suffix_len(&bytes));
         String::from_utf8(bytes)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
@@ -271,7 +271,7 @@ impl Decoder {
 }
 
 /// Returns the number of trailing bytes that may be an incomplete character.
-fn unfinished(bytes: &[u8]) -> usize {
+fn incomplete_suffix_len(bytes: &[u8]) -> usize {
     const MAX_PENDING: usize = 3;
     let may_continue = |at: &usize| {
         std::str::from_utf8(&bytes[*at..])

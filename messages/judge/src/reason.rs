@@ -51,11 +51,15 @@ impl FailedAttempt<'_> {
             None => self.crash(&printed),
         };
         let mut reason = found.unwrap_or_else(|| self.judges_reason());
-        let last_place = self.take_last_place(&mut reason.message);
+        let trailing_location = self.take_trailing_location(&mut reason.message);
         reason.place = reason
             .place
-            .or_else(|| printed.iter().find_map(|text| own_line(self.case, text)))
-            .or(last_place)
+            .or_else(|| {
+                printed
+                    .iter()
+                    .find_map(|text| test_file_line(self.case, text))
+            })
+            .or(trailing_location)
             .or_else(|| self.line_with_message(&reason.message))
             .or_else(|| self.first_differing_line());
         reason
@@ -63,11 +67,11 @@ impl FailedAttempt<'_> {
 
     /// Removes the trailing ` in FILE:LINE` that some engines append to messages, and returns that
     /// location.
-    fn take_last_place(&self, message: &mut String) -> Option<SourceLine> {
-        static PLACE: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
+    fn take_trailing_location(&self, message: &mut String) -> Option<SourceLine> {
+        static LOCATION: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
             error_report::constant_pattern(r" in (?<file>\S+\.m?js):(?<line>\d+)\z")
         });
-        let found = PLACE.captures(message.as_bytes())?;
+        let found = LOCATION.captures(message.as_bytes())?;
         let place = self
             .captured_line(&found)
             .filter(|place| !place.file.contains("$TMPDIR"));
@@ -93,7 +97,7 @@ impl FailedAttempt<'_> {
         };
         // An error that is also in the expected file cannot be the reason, so only search added
         // lines.
-        let added = hunks(difference).filter_map(|line| line.strip_prefix('+'));
+        let added = hunk_lines(difference).filter_map(|line| line.strip_prefix('+'));
         let added = Cow::from(Vec::from_iter(added).join("\n").into_bytes());
         if self.is_bare_exit() {
             vec![stderr, added]
@@ -155,7 +159,7 @@ impl FailedAttempt<'_> {
         let from_report = &report.text[report.whole().start()..];
         let message = report.message_on_one_line();
         Reason {
-            place: place.or_else(|| own_line(self.case, from_report)),
+            place: place.or_else(|| test_file_line(self.case, from_report)),
             message: untrusted_text(&*without_scratch_paths(&message), MAX_MESSAGE),
         }
     }
@@ -227,10 +231,10 @@ impl FailedAttempt<'_> {
 
     /// Returns the first line of the expected file that the output lacks.
     fn first_differing_line(&self) -> Option<SourceLine> {
-        let mut hunks = hunks(self.difference?);
-        let header = hunks.next()?.strip_prefix("@@ -")?;
+        let mut hunk_lines = hunk_lines(self.difference?);
+        let header = hunk_lines.next()?.strip_prefix("@@ -")?;
         let start: usize = header.split([',', ' ']).next()?.parse().ok()?;
-        let (offset, lacking) = hunks
+        let (offset, lacking) = hunk_lines
             .filter(|line| !line.starts_with('+'))
             .enumerate()
             .find_map(|(offset, line)| Some((offset, line.strip_prefix('-')?)))?;
@@ -267,7 +271,7 @@ impl FailedAttempt<'_> {
 
 /// Returns the first line of the test's source file that `text` mentions. In a stack trace, that is
 /// the call to the assertion, below the harness's frames.
-pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
+pub fn test_file_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
     // An error message may mention any line, and frames in generated code have line numbers that do
     // not refer to the file.
     static MISLEADING: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
@@ -295,7 +299,7 @@ pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
 }
 
 /// Returns the lines of a diff, without its title and file headers.
-pub fn hunks(difference: &str) -> impl Iterator<Item = &str> {
+pub fn hunk_lines(difference: &str) -> impl Iterator<Item = &str> {
     difference.lines().skip(3)
 }
 
@@ -322,11 +326,11 @@ impl NativeFrame {
         let function = group(&found, "function").filter(|_| error_report::is_informative(&found));
         Some(Self {
             function: function.map(String::from),
-            place: Self::place_in(&found),
+            place: Self::location_in(&found),
         })
     }
 
-    fn place_in(found: &Captures<'_>) -> Option<SourceLine> {
+    fn location_in(found: &Captures<'_>) -> Option<SourceLine> {
         let mut file = group(found, "file")?;
         if file.starts_with('/') {
             file = file.rsplit('/').next()?;

@@ -39,7 +39,7 @@ pub(super) struct Searches {
     searches: Vec<Search>,
     /// The most recent text, and its offset in the stream.
     recent: String,
-    before: u64,
+    recent_at: u64,
 }
 
 impl Searches {
@@ -63,26 +63,26 @@ impl Searches {
         if self.searches.iter().all(|search| search.excerpt.is_some()) {
             return;
         }
-        let old = boundary(
+        let keep_from = boundary(
             &self.recent,
             self.recent.len().saturating_sub(BYTES_BEFORE_MATCH),
         );
-        self.recent.drain(..old);
-        self.before += old as u64;
-        let start = self.before + self.recent.len() as u64;
+        self.recent.drain(..keep_from);
+        self.recent_at += keep_from as u64;
+        let start = self.recent_at + self.recent.len() as u64;
         self.recent.push_str(piece);
         for search in &mut self.searches {
-            search.read(piece, start, &self.recent, self.before);
-            search.keep(&self.recent, self.before, false);
+            search.read(piece, start, &self.recent, self.recent_at);
+            search.save_excerpt(&self.recent, self.recent_at, false);
         }
     }
 
     /// Signals the end of the input.
     pub(super) fn finish(&mut self) {
-        let end = self.before + self.recent.len() as u64;
+        let end = self.recent_at + self.recent.len() as u64;
         for search in &mut self.searches {
             search.finish(end);
-            search.keep(&self.recent, self.before, true);
+            search.save_excerpt(&self.recent, self.recent_at, true);
         }
     }
 
@@ -98,7 +98,8 @@ impl Searches {
             return Ok(None);
         }
         // The automaton only reports where the match ends. Run `regex` on the saved excerpt to find
-        // its start and groups. This fails if the match starts before the excerpt.
+        // its start and groups. If the match starts before the excerpt, this finds a shorter match
+        // with the same end, or nothing.
         let found = search.excerpt.as_ref().and_then(|(text, end)| {
             let ends_there = |found: &Captures<'_>| found.get_match().end() == *end;
             Some(First {
@@ -132,7 +133,8 @@ struct Search {
     status: Status,
     /// The fallback search, used instead of the automaton if set.
     window: Option<Box<WindowSearch>>,
-    /// The end offset of the best match so far.
+    /// The end offset of the automaton's best match so far. After a window search, only `is_some()`
+    /// is meaningful.
     end: Option<u64>,
     /// The text around the end of the first match, and the offset of that end within it.
     excerpt: Option<(String, usize)>,
@@ -182,13 +184,13 @@ impl Search {
     }
 
     /// Processes the next chunk, which is at offset `start`. `recent` is the buffered text
-    /// including this chunk, and `before` is its offset.
-    fn read(&mut self, piece: &str, start: u64, recent: &str, before: u64) {
+    /// including this chunk, and `recent_at` is its offset.
+    fn read(&mut self, piece: &str, start: u64, recent: &str, recent_at: u64) {
         if self.status == Status::Open
             && let Some(window) = &mut self.window
         {
             let found = window.read(piece);
-            self.found(found, start);
+            self.record_window_match(found, start);
             return;
         }
         for (at, byte) in (start..).zip(piece.bytes()) {
@@ -202,7 +204,7 @@ impl Search {
         // decided yet, so switch to the window search and rescan the buffered text.
         if self.status == Status::Unreadable
             && let Some(window) =
-                WindowSearch::new(&self.pattern, self.multi_line, recent, before == 0)
+                WindowSearch::new(&self.pattern, self.multi_line, recent, recent_at == 0)
         {
             self.status = Status::Open;
             self.end = None;
@@ -211,7 +213,7 @@ impl Search {
     }
 
     /// Records the window search's first match.
-    fn found(&mut self, found: Option<(String, usize)>, at: u64) {
+    fn record_window_match(&mut self, found: Option<(String, usize)>, at: u64) {
         if found.is_some() {
             self.status = Status::Decided;
             self.end = Some(at);
@@ -227,7 +229,7 @@ impl Search {
             if window.may_have_missed {
                 self.status = Status::Unreadable;
             }
-            self.found(found, end);
+            self.record_window_match(found, end);
         } else if self.status == Status::Open {
             let last = self.automaton.next_eoi_state(&mut self.cache, self.state);
             self.enter(last.ok(), end);
@@ -248,9 +250,9 @@ impl Search {
     }
 
     /// Saves an excerpt around the end of the first match, once the match is final and enough text
-    /// follows it, or once the input has `ended`. `recent` is the buffered text, and `before` is
+    /// follows it, or once the input has `ended`. `recent` is the buffered text, and `recent_at` is
     /// its offset.
-    fn keep(&mut self, recent: &str, before: u64, ended: bool) {
+    fn save_excerpt(&mut self, recent: &str, recent_at: u64, ended: bool) {
         if self.excerpt.is_some() {
             return;
         }
@@ -258,7 +260,7 @@ impl Search {
             return;
         };
         let Some(end) = end
-            .checked_sub(before)
+            .checked_sub(recent_at)
             .and_then(|end| usize::try_from(end).ok())
         else {
             return;
@@ -355,17 +357,17 @@ impl WindowSearch {
         };
         // Keep the end of the window, where a match may start, and any match that is not final yet.
         // Keep one more character before that, as context for `\b` and `^`.
-        let old = self
+        let keep_from = self
             .text
             .len()
             .saturating_sub(BYTES_BEFORE_MATCH)
             .min(unsettled.saturating_sub(1));
-        let old = (0..=old)
+        let keep_from = (0..=keep_from)
             .rev()
             .find(|at| self.text.is_char_boundary(*at))
             .unwrap_or(0);
-        if old > 0 {
-            self.text.drain(..old);
+        if keep_from > 0 {
+            self.text.drain(..keep_from);
             self.from = boundary(&self.text, 1);
         }
         self.searched = self.text.len();

@@ -105,11 +105,11 @@ pub(super) fn pattern(
     } else {
         r"[0-9]+(?:\.[0-9]*)?"
     };
-    let mut words = vec![("{NUMBER}", number)];
+    let mut placeholders = vec![("{NUMBER}", number)];
     if rules.addresses {
-        words.push(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
+        placeholders.push(("{ADDRESS}", "(0x)?[0-9A-Fa-f]+"));
     }
-    wildcards(&text, &words)
+    wildcards(&text, &placeholders)
 }
 
 /// Builds an anchored regular expression for `text`, in which `*` matches anything. `more` maps

@@ -3,7 +3,7 @@
 
 use std::sync::LazyLock;
 
-use flotilla_messages::judge::{END_MARK, ERROR_TAG, HARNESS_LOADED, HarnessReport, PhaseSigns};
+use flotilla_messages::judge::{END_MARK, ERROR_TAG, HARNESS_LOADED, HarnessReport, PhasePatterns};
 use flotilla_messages::{Captured, Exit, Judge, Negative, Output, Phase, Uncaught};
 use regex::Regex;
 
@@ -32,18 +32,18 @@ pub(super) static ENDED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
 
 fn phase_from_patterns(
-    signs: &PhaseSigns,
+    patterns: &PhasePatterns,
     report: &str,
     regexes: &RegexCache,
 ) -> Result<Option<Phase>, HostPatternError> {
-    let signs = [
-        (Phase::Runtime, &signs.runtime),
-        (Phase::Resolution, &signs.resolution),
-        (Phase::Parse, &signs.parse),
+    let patterns = [
+        (Phase::Runtime, &patterns.runtime),
+        (Phase::Resolution, &patterns.resolution),
+        (Phase::Parse, &patterns.parse),
     ];
-    for (phase, sign) in signs {
-        if let Some(sign) = sign
-            && regexes.get(sign, Anchors::Text)?.is_match(report)
+    for (phase, pattern) in patterns {
+        if let Some(pattern) = pattern
+            && regexes.get(pattern, Anchors::Text)?.is_match(report)
         {
             return Ok(Some(phase));
         }
@@ -167,8 +167,12 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     if captures.name("rejection").is_some() {
         return Some(ShellReport::Rejection);
     }
-    let unnamed = |name: &&str| name.ends_with("Error") && captures.name(name).is_some();
-    let kind = pattern.capture_names().flatten().find(unnamed)?;
+    let is_matched_error_group =
+        |name: &&str| name.ends_with("Error") && captures.name(name).is_some();
+    let kind = pattern
+        .capture_names()
+        .flatten()
+        .find(is_matched_error_group)?;
     let line = line_at(captures.name(kind)?.start());
     let phase = (kind == SYNTAX_ERROR).then_some(Phase::Parse);
     Some(ShellReport::Error(ReportedError {
@@ -586,7 +590,7 @@ mod tests {
 
     #[test]
     fn the_phase_of_a_syntax_error_is_seen_in_its_report() {
-        let phases = PhaseSigns {
+        let phases = PhasePatterns {
             runtime: Some("(?m)^  at ".into()),
             resolution: Some("_FIXTURE".into()),
             parse: Some(r"\.js:\d".into()),

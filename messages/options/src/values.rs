@@ -45,16 +45,16 @@ impl Values {
     /// Returns the options that must be passed on the command line to reach these values, given
     /// that the settings already specify `configured`.
     pub fn beyond(mut self, configured: &Self) -> Self {
-        for (known, known_value) in &configured.0 {
+        for (configured_option, configured_value) in &configured.0 {
             self.0.retain_mut(|(option, value)| {
-                if option.field != known.field {
+                if option.field != configured_option.field {
                     return true;
                 }
-                if value == known_value {
+                if value == configured_value {
                     return false;
                 }
                 if option.rule.append
-                    && let (Value::Array(values), Value::Array(below)) = (value, known_value)
+                    && let (Value::Array(values), Value::Array(below)) = (value, configured_value)
                     && values.starts_with(below)
                 {
                     values.drain(..below.len());
@@ -67,8 +67,8 @@ impl Values {
 
     /// Returns the options as command-line arguments. Paths inside the directory `here` are made
     /// relative to it.
-    pub fn words(&self, here: Option<&Path>) -> Vec<OsString> {
-        let mut words = Vec::new();
+    pub fn args(&self, here: Option<&Path>) -> Vec<OsString> {
+        let mut args = Vec::new();
         for (option, value) in &self.0 {
             let Rule {
                 key_only,
@@ -78,10 +78,10 @@ impl Values {
             } = option.rule;
             if !key_only {
                 let here = if path || name_or_path { here } else { None };
-                words.extend(args_for_option(&option.key(), value, here));
+                args.extend(args_for_option(&option.key(), value, here));
             }
         }
-        words
+        args
     }
 
     /// Returns each value as a single argument for display: `--isolates`, `--variants=stress`.
@@ -118,7 +118,7 @@ fn each(value: &Value) -> &[Value] {
 /// Returns the command-line arguments for one option. If `here` is given, the values are paths and
 /// are [`shortened`].
 pub fn args_for_option(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsString> {
-    let mut words = Vec::new();
+    let mut args = Vec::new();
     for value in each(value) {
         let typed = match value {
             Value::Bool(_) => None,
@@ -128,9 +128,9 @@ pub fn args_for_option(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsS
             }
             number => Some(number.to_string().into()),
         };
-        words.extend(long_option_args(key, typed));
+        args.extend(long_option_args(key, typed));
     }
-    words
+    args
 }
 
 /// Returns the arguments for a long option and its value, if it takes one.
@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn what_the_settings_give_is_not_typed_again() {
         let configured = list(&["--a"], &["x"]);
-        let needed = |flags, peers| list(flags, peers).beyond(&configured).words(None);
+        let needed = |flags, peers| list(flags, peers).beyond(&configured).args(None);
         assert_eq!(needed(&["--a"], &["x"]), [""; 0]);
         assert_eq!(needed(&["--a", "--b"], &["x"]), ["--extra-flags=--b"]);
         assert_eq!(
@@ -214,7 +214,7 @@ mod tests {
             ..Group::default()
         });
         assert_eq!(
-            values.words(Some(Path::new("/v8"))),
+            values.args(Some(Path::new("/v8"))),
             [
                 "--isolates",
                 "--jobs",

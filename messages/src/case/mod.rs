@@ -53,7 +53,7 @@ impl Program {
 
     /// Returns the argv prefix that starts this program, given the machine's root and built-in
     /// shell command.
-    fn words(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
+    fn argv_prefix(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
         match self {
             Self::Shell(path) => vec![path.resolve(root)],
             Self::Builtin => builtin.to_vec(),
@@ -95,7 +95,7 @@ impl Expectation {
     }
 
     /// Returns the names of the expected outcomes as shown in reports, such as `PASS`.
-    pub fn words(&self) -> Vec<&'static str> {
+    pub fn outcome_names(&self) -> Vec<&'static str> {
         self.outcomes.iter().copied().map(Outcome::as_str).collect()
     }
 
@@ -247,7 +247,7 @@ impl TestCase {
         compiled: Option<&Path>,
     ) -> Vec<OsString> {
         let mut argv: Vec<OsString> = self.prefix.iter().map(OsString::from).collect();
-        argv.extend(self.program.words(root, builtin));
+        argv.extend(self.program.argv_prefix(root, builtin));
         argv.extend(args.iter().map(|arg| match (arg, compiled) {
             (Arg::Compiled, Some(path)) => path.into(),
             (Arg::Harness, Some(path)) => harness_path(path).into(),
@@ -288,8 +288,8 @@ impl TestCase {
         }
         let stem = |path: &str| Path::new(path).with_extension("");
         let mut paths = self.args.iter().rev().filter_map(path_of);
-        let own = paths.find(|path| stem(path).ends_with(stem(&self.name.name)))?;
-        Some(own)
+        let source = paths.find(|path| stem(path).ends_with(stem(&self.name.name)))?;
+        Some(source)
     }
 
     /// Returns the commands that run before the test: its setup command and its service's command.
@@ -370,7 +370,7 @@ pub struct SetupCommand {
 impl SetupCommand {
     /// Returns the command line on a given machine, like [`TestCase::argv`].
     pub fn argv(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
-        let mut argv = self.program.words(root, builtin);
+        let mut argv = self.program.argv_prefix(root, builtin);
         argv.extend(self.args.iter().map(|arg| arg.resolve(root)));
         argv
     }
@@ -414,7 +414,7 @@ impl SmokeTest {
     const MIN_TIMEOUT: Duration = Duration::from_secs(10);
 
     /// Returns the smoke test as a case that runs under the same conditions as `test`.
-    pub fn beside(&self, test: &TestCase) -> TestCase {
+    pub fn case_like(&self, test: &TestCase) -> TestCase {
         TestCase {
             args: self.args.clone(),
             recipe: Some(Box::new(self.recipe.clone())),
@@ -662,7 +662,7 @@ impl TestContent {
         let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
         Self {
             digest: Digest::from_content(&bytes),
-            files: own_files(case).cloned().collect(),
+            files: input_files(case).cloned().collect(),
         }
     }
 }
@@ -676,14 +676,14 @@ pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
         Program::Shell(shell) => Some(shell),
         Program::Builtin => None,
     });
-    own_files(case).chain(
+    input_files(case).chain(
         shells
             .chain(case.preparing_commands().flat_map(|command| &command.args))
             .filter_map(path_of),
     )
 }
 
-fn own_files(case: &TestCase) -> impl Iterator<Item = &String> {
+fn input_files(case: &TestCase) -> impl Iterator<Item = &String> {
     let in_recipe = case.recipe.iter().flat_map(|recipe| {
         let parts = recipe.all_parts().filter_map(|part| match part {
             Part::File(path) | Part::QuotedFile(path) => Some(path),

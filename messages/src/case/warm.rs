@@ -75,13 +75,13 @@ pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, 
     let Some(start) = answer_start(stdout) else {
         return Ok(None);
     };
-    let (own, answer) = stdout.split_at(start);
+    let (output, answer) = stdout.split_at(start);
     if !answer.contains(&b'\n') {
         return Ok(None);
     }
     let answer = answer.trim_ascii_end();
     match exit_code(&answer[ANSWER.len()..], number) {
-        Some(code) => Ok(Some((own, code))),
+        Some(code) => Ok(Some((output, code))),
         None => Err(WarmError::WrongAnswer {
             number,
             printed: untrusted_text(answer, SHORT),

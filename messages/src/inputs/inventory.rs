@@ -109,7 +109,7 @@ pub fn take_inventory<E: From<InventoryError>>(
     limits: &TreeLimits,
     mut load: impl FnMut(&Digest) -> Result<Option<Vec<u8>>, E>,
 ) -> Result<Inventory, E> {
-    let mut known: BTreeMap<Digest, Option<Arc<Directory>>> = BTreeMap::new();
+    let mut loaded: BTreeMap<Digest, Option<Arc<Directory>>> = BTreeMap::new();
     let mut missing = BTreeSet::new();
     let mut found = Inventory::default();
     let mut paths = 0;
@@ -117,9 +117,9 @@ pub fn take_inventory<E: From<InventoryError>>(
     // Visit every occurrence of a directory, since that is what a peer would have to create. A few
     // blobs that reference each other can expand to billions of entries, so check each limit as
     // soon as its count grows.
-    let mut ahead = vec![(Vec::new(), 0, root)];
-    while let Some((path, depth, digest)) = ahead.pop() {
-        let directory = match known.entry(digest) {
+    let mut pending = vec![(Vec::new(), 0, root)];
+    while let Some((path, depth, digest)) = pending.pop() {
+        let directory = match loaded.entry(digest) {
             Entry::Occupied(entry) => entry.get().clone(),
             Entry::Vacant(entry) => {
                 let decoded = load(&digest)?
@@ -134,13 +134,13 @@ pub fn take_inventory<E: From<InventoryError>>(
             continue;
         };
         found.entries += directory.entries().len() as u64;
-        within("files and directories", found.entries, limits.entries)?;
+        check_limit("files and directories", found.entries, limits.entries)?;
         paths += path.len();
-        within("bytes of paths", paths as u64, limits.paths as u64)?;
+        check_limit("bytes of paths", paths as u64, limits.paths as u64)?;
         // Push the entries in reverse, so that they are popped in name order.
         for entry in directory.entries().iter().rev() {
             let name = entry.name.as_bytes();
-            within(
+            check_limit(
                 "bytes in a path",
                 (path.len() + 1 + name.len()) as u64,
                 limits.path as u64,
@@ -148,16 +148,16 @@ pub fn take_inventory<E: From<InventoryError>>(
             match &entry.node {
                 EntryKind::File { digest, size, .. } => {
                     found.bytes = found.bytes.saturating_add(*size);
-                    within("bytes", found.bytes, limits.bytes)?;
+                    check_limit("bytes", found.bytes, limits.bytes)?;
                     files.push((*digest, *size));
                 }
                 EntryKind::Directory { digest } => {
-                    within(
+                    check_limit(
                         "levels of directories",
                         depth as u64 + 1,
                         limits.depth as u64,
                     )?;
-                    ahead.push((join(&path, name), depth + 1, *digest));
+                    pending.push((join(&path, name), depth + 1, *digest));
                 }
                 EntryKind::Symlink { target } => {
                     // The same directory may occur at several depths, so a link is checked at each
@@ -188,7 +188,7 @@ pub fn take_inventory<E: From<InventoryError>>(
     Ok(found)
 }
 
-fn within(what: &'static str, size: u64, limit: u64) -> Result<(), InventoryError> {
+fn check_limit(what: &'static str, size: u64, limit: u64) -> Result<(), InventoryError> {
     if size > limit {
         Err(InventoryError::TooMuch { what, limit })
     } else {

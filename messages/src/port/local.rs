@@ -110,7 +110,7 @@ pub enum Question {
         with: Option<PairWith>,
     },
     /// Poll for events since [`Pair`](Question::Pair).
-    PairingNews {
+    PairingEvents {
         /// Number of events that the client has already received.
         after: u32,
     },
@@ -162,7 +162,7 @@ pub enum PairWith {
 
 /// A machine during pairing. Only its fingerprint identifies it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PairedMachine {
+pub struct PairingPeer {
     /// The peer's fingerprint; `None` if it has not been reached yet.
     pub key: Option<Fingerprint>,
     /// The machine's self-reported name.
@@ -175,13 +175,13 @@ pub struct PairedMachine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PairingEvent {
     /// Several machines are waiting to be paired. Sent whenever the set changes.
-    Waiting(Vec<PairedMachine>),
+    Waiting(Vec<PairingPeer>),
     /// The user must confirm whether the other machine shows the same code.
     Compare {
         /// The number of this attempt, for the answer.
         attempt: u32,
         /// The other machine.
-        machine: PairedMachine,
+        machine: PairingPeer,
         /// The code that this machine shows.
         code: PairingCode,
     },
@@ -190,14 +190,14 @@ pub enum PairingEvent {
         /// The attempt, if its code was shown.
         attempt: Option<u32>,
         /// The other machine.
-        machine: PairedMachine,
+        machine: PairingPeer,
         /// The reason, as text for users.
         reason: String,
     },
     /// Both sides have confirmed the code, and trust each other.
     Paired {
         /// The other machine.
-        machine: PairedMachine,
+        machine: PairingPeer,
     },
     /// Pairing has ended.
     Over {
@@ -239,7 +239,7 @@ pub enum Answer {
     },
     /// To [`Question::ClaimPermits`]: the tests that may run. Poll again for the others.
     Permits(Vec<u64>),
-    /// To [`Question::PairingNews`]: the next events, at most [`PEERS_PER_PAGE`].
+    /// To [`Question::PairingEvents`]: the next events, at most [`PEERS_PER_PAGE`].
     Pairing(Vec<PairingEvent>),
     /// To [`Question::DrainAndShutdown`], if there are jobs to wait for.
     Draining {
@@ -442,7 +442,7 @@ pub struct RunRefusal {
 
 impl RunRefusal {
     /// Whether the peer is considered to reject every run.
-    pub fn is_constant(&self) -> bool {
+    pub fn is_persistent(&self) -> bool {
         self.in_a_row >= 2
     }
 }

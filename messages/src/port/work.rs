@@ -8,7 +8,7 @@
 //!    |-------------- Pack, Pack ... --------->|
 //!    |  <------------- Ready { credit } ------|   the workspace is laid out, the probe has run; again when credit changes
 //!    |-------------- Assign, Withdraw ------->|
-//!    |  <------------- News [ ... ] ----------|
+//!    |  <------------- Updates [ ... ] -------|
 //!    |-------------- Done ------------------->|   the job ends
 //! ```
 //!
@@ -60,7 +60,7 @@ pub const LARGE_BLOB: u64 = 1 << 20;
 /// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or
 /// [`Withdraw`](WorkMessage::Withdraw).
 pub const MAX_LEASES: usize = 256;
-/// The maximum number of entries in one [`News`](WorkMessage::News) batch. A batch is flushed
+/// The maximum number of entries in one [`Updates`](WorkMessage::Updates) batch. A batch is flushed
 /// earlier if it reaches [`MAX_UPDATE_DELAY`] or [`MAX_UPDATE_BYTES`].
 pub const MAX_UPDATES_PER_BATCH: usize = 64;
 /// The maximum number of digests in one [`Elsewhere`](WorkMessage::Elsewhere) or
@@ -106,7 +106,7 @@ pub enum WorkMessage {
     /// Client to peer: the results of these leases are no longer needed.
     Withdraw(Vec<u64>),
     /// Peer to client: what happened to leases, in order.
-    News(Vec<LeaseUpdate>),
+    Updates(Vec<LeaseUpdate>),
     /// Client to peer: fetch these blobs from `holder` instead of from me.
     Elsewhere {
         /// Digests of large blobs.
@@ -255,7 +255,7 @@ impl WorkMessage {
             Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MAX_FETCHED,
             Self::Assign(leases) => leases.len() <= MAX_LEASES,
             Self::Withdraw(leases) => leases.len() <= MAX_LEASES,
-            Self::News(news) => news.len() <= MAX_UPDATES_PER_BATCH,
+            Self::Updates(updates) => updates.len() <= MAX_UPDATES_PER_BATCH,
             // Packets and packs are not checked here, because their sizes are checked when they are
             // parsed.
             Self::Queue { .. }

@@ -120,7 +120,7 @@ fn messages() -> Vec<WorkMessage> {
             keep_output: true,
         }]),
         WorkMessage::Withdraw(vec![5, 1 << 40]),
-        WorkMessage::News(news),
+        WorkMessage::Updates(news),
         WorkMessage::Elsewhere {
             blobs: digests(),
             holder: Fingerprint([9; 32]),

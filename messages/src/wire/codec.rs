@@ -109,10 +109,10 @@ impl Codec {
     ) -> Result<(), EncodeError> {
         self.body.clear();
         serde_cbor::to_writer(&mut self.body, message).map_err(CborError)?;
-        within(self.body.len(), self.limits.body)?;
+        check_limit(self.body.len(), self.limits.body)?;
         let packed = snap::raw::Encoder::new().compress_vec(&self.body)?;
         let length = packed.len();
-        within(length, self.limits.wire)?;
+        check_limit(length, self.limits.wire)?;
         out.reserve(LENGTH_SIZE + length);
         // The length is within `Limits::wire`, which is far below `u32::MAX`, so the cast is
         // lossless.
@@ -172,7 +172,7 @@ impl Codec {
     }
 }
 
-fn within(size: usize, limit: usize) -> Result<(), EncodeError> {
+fn check_limit(size: usize, limit: usize) -> Result<(), EncodeError> {
     if size > limit {
         Err(EncodeError::TooLarge { size, limit })
     } else {

@@ -126,7 +126,7 @@ pub struct Refused {
     /// The reason, as text for users.
     pub reason: String,
     /// The protocol versions that the rejecting side supports.
-    pub their_version: Versions,
+    pub versions: Versions,
 }
 
 /// A message sent before Hello is complete.
@@ -198,13 +198,13 @@ mod tests {
         b"\x00\x00\x00^[\xf0Z\xa1eHello\xa6emagichflotillahversions\xa2foldest\x01fnewest\x03\
         hsoftwaree0.1.0boselinuxdarchfx86_64djobs\x08";
     const REFUSED: &[u8] =
-        b"\x00\x00\x0053\xc8\xa1gRefused\xa2freasonbnomtheir_version\xa2foldest\x01fnewest\x03";
+        b"\x00\x00\x000.\xb4\xa1gRefused\xa2freasonbnohversions\xa2foldest\x01fnewest\x03";
 
     #[test]
     fn the_bytes_of_a_greeting_never_change() {
         let refused = Greeting::Refused(Refused {
             reason: "no".into(),
-            their_version: Versions {
+            versions: Versions {
                 oldest: 1,
                 newest: 3,
             },

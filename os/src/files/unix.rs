@@ -119,11 +119,14 @@ pub(super) fn file_system_kind(path: &Path) -> Option<u32> {
 pub fn identity(file: &File) -> io::Result<[u64; 2]> {
     let file = file.metadata()?;
     // Inode numbers are quickly reused, so include the creation time.
-    let age = file
+    let created_at = file
         .created()
         .ok()
         .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    Ok([file.ino(), age.unwrap_or_default().as_micros() as u64])
+    Ok([
+        file.ino(),
+        created_at.unwrap_or_default().as_micros() as u64,
+    ])
 }
 
 /// Whether both metadata describe the same file, regardless of its path.
@@ -227,7 +230,7 @@ pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result
 }
 
 /// Deallocates the first `bytes` of a file, if the OS and the file system support sparse files.
-pub(crate) fn free_space(file: &File, bytes: u64) {
+pub(crate) fn deallocate_prefix(file: &File, bytes: u64) {
     #[cfg(target_os = "linux")]
     {
         use rustix::fs::{FallocateFlags, fallocate};

@@ -28,11 +28,11 @@ const MARK_OFFSET_HIGH: u32 = 1 << 30;
 
 impl From<&Metadata> for FileStamp {
     fn from(file: &Metadata) -> Self {
-        let age = file
+        let since_epoch = file
             .modified()
             .ok()
             .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-        let modified = age.unwrap_or_default().as_nanos() as i64;
+        let modified = since_epoch.unwrap_or_default().as_nanos() as i64;
         Self {
             device: 0,
             inode: 0,
@@ -201,7 +201,7 @@ pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result
     file.seek_read(buffer, offset)
 }
 
-pub(crate) fn free_space(_: &File, _bytes: u64) {}
+pub(crate) fn deallocate_prefix(_: &File, _bytes: u64) {}
 
 /// Fills `buffer` from this offset of a file, without moving the file position.
 ///

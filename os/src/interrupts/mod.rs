@@ -110,10 +110,13 @@ impl WatchState {
 
     /// Returns the stop reason of a received signal that is included in `ending`.
     fn received(&self, ending: EndingSignals) -> Option<StopReason> {
-        let counts = |(received, reason): &&RequestFlag| {
+        let ends_program = |(received, reason): &&RequestFlag| {
             received.load(Ordering::Relaxed) && ending.includes(*reason)
         };
-        self.signals.iter().find(counts).map(|(_, reason)| *reason)
+        self.signals
+            .iter()
+            .find(ends_program)
+            .map(|(_, reason)| *reason)
     }
 
     fn ending(&self) -> MutexGuard<'_, EndingSignals> {

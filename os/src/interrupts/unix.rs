@@ -113,7 +113,7 @@ impl CtrlZ {
     }
 
     /// Returns whether Ctrl-Z was pressed since the last call, and clears that state.
-    pub fn is_wanted(&self) -> bool {
+    pub fn take_pressed(&self) -> bool {
         self.handled && PRESSED.swap(false, Ordering::Relaxed)
     }
 

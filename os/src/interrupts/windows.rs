@@ -76,7 +76,7 @@ impl CtrlZ {
     }
 
     /// Returns false.
-    pub fn is_wanted(&self) -> bool {
+    pub fn take_pressed(&self) -> bool {
         false
     }
 

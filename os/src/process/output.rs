@@ -11,7 +11,7 @@ use flotilla_messages::{Captured, CaseId, OutputViewer, PrintedTo, TestName};
 #[cfg(unix)]
 use rustix::io::{Errno, ioctl_fionbio, read};
 
-use crate::files::{free_space, read_at};
+use crate::files::{deallocate_prefix, read_at};
 
 /// The maximum number of bytes beyond the cap that are read from a file in one go.
 const MAX_FILE_BACKLOG: u64 = 4 << 20;
@@ -180,7 +180,7 @@ impl<'a> Stream<'a> {
             && self.kept.total > buffer.len() as u64
         {
             // Deallocate what was read, or a test that never stops printing would fill the disk.
-            free_space(file, self.kept.total);
+            deallocate_prefix(file, self.kept.total);
         }
     }
 

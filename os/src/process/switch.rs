@@ -92,11 +92,11 @@ impl StopSwitch {
     /// Stops this lease if it is the current one. Returns whether it is.
     pub fn withdraw(&self, lease: LeaseId) -> bool {
         let mut state = self.state();
-        let runs = state.lease == Some(lease);
-        if runs {
+        let is_current = state.lease == Some(lease);
+        if is_current {
             self.raise(&mut state, StopStage::Terminate);
         }
-        runs
+        is_current
     }
 
     /// Whether the current lease should stop.

@@ -10,7 +10,7 @@ use super::{Launch, Launcher, ProcessError, StopSwitch, Worker};
 /// stuck in the kernel, or belongs to another user.
 pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of bytes to read at a time. That is the default capacity of a pipe on Linux.
-pub(super) const BUFFER: usize = 64 << 10;
+pub(super) const BUFFER_SIZE: usize = 64 << 10;
 /// The maximum interval between reads of output that is redirected to files.
 pub(super) const FILE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -145,7 +145,7 @@ pub async fn write_to_pipe(pipe: File, mut bytes: &[u8], timeout: Duration) -> i
 ///
 /// # Errors
 /// Standard output cannot be watched.
-pub async fn reader_left() -> io::Result<bool> {
+pub async fn wait_for_stdout_closed() -> io::Result<bool> {
     let output = io::stdout();
     if FileType::from_raw_mode(fstat(&output)?.st_mode) != FileType::Fifo {
         return Ok(false);

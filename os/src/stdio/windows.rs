@@ -70,6 +70,6 @@ pub async fn write_to_pipe(_: File, _: &[u8], _: Duration) -> io::Result<bool> {
 ///
 /// # Errors
 /// Never fails on this platform.
-pub async fn reader_left() -> io::Result<bool> {
+pub async fn wait_for_stdout_closed() -> io::Result<bool> {
     Ok(false)
 }

@@ -127,7 +127,7 @@ impl TerminalModes {
             "{}",
             ModeChange {
                 off,
-                left: modes.local_modes
+                still_on: modes.local_modes
             }
         )?;
         tcsetattr(&self.terminal, OptionalActions::Now, &modes)?;
@@ -164,7 +164,7 @@ impl TerminalModes {
             "{}",
             ModeChange {
                 off: LocalModes::empty(),
-                left: LocalModes::empty()
+                still_on: LocalModes::empty()
             }
         )
     }
@@ -187,23 +187,23 @@ pub(crate) struct ModeChange {
     /// The local modes that the runner disabled.
     off: LocalModes,
     /// The local modes that it left enabled.
-    left: LocalModes,
+    still_on: LocalModes,
 }
 
 impl fmt::Display for ModeChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.off.bits(), self.left.bits())
+        write!(f, "{} {}", self.off.bits(), self.still_on.bits())
     }
 }
 
 impl ModeChange {
     /// Parses a line written by a runner.
     pub(crate) fn parse(line: &str) -> Option<Self> {
-        let (off, left) = line.split_once(' ')?;
+        let (off, still_on) = line.split_once(' ')?;
         let modes = |word: &str| word.parse().ok().map(LocalModes::from_bits_retain);
         Some(Self {
             off: modes(off)?,
-            left: modes(left)?,
+            still_on: modes(still_on)?,
         })
     }
 
@@ -227,7 +227,7 @@ impl ModeChange {
         // Check ICRNL too, because bash's line editor uses the same local modes as a run but also
         // disables ICRNL.
         if let Ok(modes) = tcgetattr(&terminal)
-            && modes.local_modes == self.left
+            && modes.local_modes == self.still_on
             && modes.input_modes.contains(InputModes::ICRNL)
         {
             let _ = switch_on(terminal, self.off);

@@ -75,7 +75,7 @@ pub fn absent_inputs(suite: &CustomSuite) -> Vec<PathBuf> {
 fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
     let stdin = suite.config.stdin.as_ref()?;
     // Every placeholder that is allowed in `stdin` always has a value.
-    suite.places.of_test(test).path(stdin).ok()?
+    suite.placeholder_values.of_test(test).path(stdin).ok()?
 }
 
 /// A test of a custom suite whose source has been read.
@@ -106,18 +106,18 @@ impl CustomPrepared {
         let Source::File(path) = &test.source else {
             return Ok(prepared);
         };
-        let root = &suite.places.root;
-        let cannot = ReadError::at(path);
+        let root = &suite.placeholder_values.root;
+        let read_error = ReadError::at(path);
         let of_records = test.records.iter().flat_map(|record| &*record.judges);
         let mut judges = of_records.chain([&config.judge]);
         if config.directives.is_none() && !judges.any(JudgeConfig::reads_source) {
             // Check that the file can be opened anyway. Given a pipe, the program would block until
             // its timeout. Given an unreadable file, it would fail, which could be mistaken for the
             // expected outcome.
-            root.open(path).map_err(cannot)?;
+            root.open(path).map_err(read_error)?;
             return Ok(prepared);
         }
-        prepared.source = root.read(path).map_err(cannot)?;
+        prepared.source = root.read(path).map_err(read_error)?;
         if let Some(comment) = &config.directives {
             let found = super::directives::read(&prepared.source, comment);
             prepared.directives = found.map_err(|error| invalid_source(test, error))?;
@@ -150,9 +150,10 @@ impl CustomPrepared {
         let suite = &*self.suite;
         let mut command = &suite.command;
         let mut replacements = Vec::new();
-        for (table, own) in suite.config.overrides.iter().zip(&suite.override_commands) {
+        for (table, override_command) in suite.config.overrides.iter().zip(&suite.override_commands)
+        {
             if suite.is_overridden(test, table) {
-                command = own.as_ref().unwrap_or(command);
+                command = override_command.as_ref().unwrap_or(command);
                 replacements.extend_from_slice(&table.replacements);
             }
         }
@@ -166,19 +167,19 @@ impl CustomPrepared {
         if !config.variants {
             return context.expectation(Some(TestFlags::default()));
         }
-        let own = [
+        let file_flags = [
             config.flags.as_slice(),
             &self.directives.flags,
             &context.status_flags,
         ]
         .concat();
-        let of_variants = [own.as_slice(), &context.variant_flags].concat();
-        let with_extra = [of_variants.as_slice(), &context.run.build.extra_flags].concat();
+        let without_extra = [file_flags.as_slice(), &context.variant_flags].concat();
+        let with_extra = [without_extra.as_slice(), &context.run.build.extra_flags].concat();
         context.expectation(Some(TestFlags {
             all: &with_extra,
-            without_extra: &of_variants,
+            without_extra: &without_extra,
             extra: &context.run.build.extra_flags,
-            file: &own,
+            file: &file_flags,
         }))
     }
 
@@ -273,7 +274,7 @@ impl PreparedTest for CustomPrepared {
             flags: self.flags(&context).into_iter().map(Arg::Text).collect(),
             files: self.directives.files.iter().map(named_file).collect(),
             seed: seed.to_string(),
-            ..suite.places.of_test(test)
+            ..suite.placeholder_values.of_test(test)
         };
         let (command, replacements) = self.overridden(test);
         let mut start = Start {

@@ -18,7 +18,7 @@ use super::keys::{
 use super::patterns::{FilePatterns, expression};
 use super::template::{Allowed, Placeholder, Template};
 use crate::expectations::skips::line_finder;
-use crate::expectations::table::{Expect, OneOrMany, place_in, seconds, toml_problem};
+use crate::expectations::table::{Expect, OneOrMany, offset_in, seconds, toml_problem};
 use crate::syntax::python::{Diagnostic, Problem};
 use crate::syntax::shlex;
 
@@ -746,7 +746,7 @@ pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<
             words.extend(
                 split
                     .into_iter()
-                    .map(|word| (place_in(text, &item.span(), &word), word)),
+                    .map(|word| (offset_in(text, &item.span(), &word), word)),
             );
         }
     }
@@ -779,7 +779,7 @@ pub fn operators(text: &str, value: &OneOrMany) -> Vec<Problem> {
             if whole.split_whitespace().any(|bare| bare == word) {
                 let message =
                     format!("'{word}' is passed as an argument: no shell runs the command");
-                found.push(Problem::new(place_in(text, &item.span(), word), message));
+                found.push(Problem::new(offset_in(text, &item.span(), word), message));
             }
         }
     }

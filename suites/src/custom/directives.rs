@@ -87,8 +87,8 @@ pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, DirectiveE
             }
             "Exit-Code" => {
                 let code = value.trim().parse::<u8>();
-                let none = |_| DirectiveError::ExitCode(number, value.trim().into());
-                found.exit_code = Some(code.map(i32::from).map_err(none)?);
+                let invalid = |_| DirectiveError::ExitCode(number, value.trim().into());
+                found.exit_code = Some(code.map(i32::from).map_err(invalid)?);
             }
             _ => {}
         }

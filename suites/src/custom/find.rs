@@ -24,9 +24,9 @@ use crate::kit::options::Listings;
 /// per line.
 const PREFIXES_VARIABLE: &str = "FLOTILLA_TEST_PREFIXES";
 /// The maximum size of [`PREFIXES_VARIABLE`] in bytes. Windows allows 32 KiB.
-const MAX_PREFIXES: usize = 16 << 10;
+const MAX_PREFIXES_BYTES: usize = 16 << 10;
 /// The maximum total size of the records in bytes.
-const MAX_RECORDS: usize = 256 << 20;
+const MAX_RECORDS_BYTES: usize = 256 << 20;
 
 /// The result of listing a suite's tests.
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ impl CustomOpening<'_> {
                 // locally.
                 let mut command: Vec<OsString> =
                     self.run.prefix.iter().map(OsString::from).collect();
-                command.extend(self.words(program)?);
+                command.extend(self.list_argv(program)?);
                 command.push("--gtest_list_tests".into());
                 let mut names = self.run_list_command(command, |list_command, listings| {
                     list_command.names(listings, binary::google_tests)
@@ -70,7 +70,7 @@ impl CustomOpening<'_> {
                 names.sort_unstable();
                 let mut found = self.named(names)?;
                 let path = self
-                    .places
+                    .placeholder_values
                     .program
                     .as_ref()
                     .map(Arg::relative)
@@ -93,7 +93,7 @@ impl CustomOpening<'_> {
                 Ok(found)
             }
             CustomKind::List { list, records } => {
-                let command = self.words(list)?;
+                let command = self.list_argv(list)?;
                 if *records {
                     return self.run_list_command(command, |list_command, listings| {
                         self.records(list_command, listings, filter)
@@ -115,12 +115,12 @@ impl CustomOpening<'_> {
         filter: &NameFilter,
     ) -> Result<FoundTests, ListError> {
         let mut prefixes = Vec::from_iter(filter.prefixes()).join("\n");
-        if filter.prefixes().any(str::is_empty) || prefixes.len() > MAX_PREFIXES {
+        if filter.prefixes().any(str::is_empty) || prefixes.len() > MAX_PREFIXES_BYTES {
             prefixes.clear();
         }
         let is_partial = !prefixes.is_empty();
         list_command.env.insert(PREFIXES_VARIABLE.into(), prefixes);
-        let output = list_command.output(listings, MAX_RECORDS)?;
+        let output = list_command.output(listings, MAX_RECORDS_BYTES)?;
         if output.stdout.trim_ascii().is_empty() && !is_partial {
             return Err(ListError::Nothing(binary::printed(&output)));
         }
@@ -135,12 +135,12 @@ impl CustomOpening<'_> {
 
     /// Expands a list command into its arguments. The program is resolved in the same way as a
     /// test's program.
-    fn words(&self, template: &Template) -> Result<Vec<OsString>, OpenError> {
+    fn list_argv(&self, template: &Template) -> Result<Vec<OsString>, OpenError> {
         let (first, rest) = template.split_first();
-        let nothing = |placeholder| self.no_value(placeholder);
-        let program = self.program(&first).map_err(nothing)?.into_path();
-        let program = program.ok_or_else(|| nothing(Placeholder::Shell))?;
-        let rest = rest.fill(&self.places).map_err(nothing)?;
+        let missing_value = |placeholder| self.no_value(placeholder);
+        let program = self.program(&first).map_err(missing_value)?.into_path();
+        let program = program.ok_or_else(|| missing_value(Placeholder::Shell))?;
+        let rest = rest.fill(&self.placeholder_values).map_err(missing_value)?;
         let root = self.run.root();
         Ok(std::iter::once(&program)
             .chain(&rest)
@@ -176,19 +176,21 @@ impl CustomOpening<'_> {
         keep_extensions: bool,
     ) -> Result<FoundTests, OpenError> {
         let mut found = FoundTests::default();
-        let own = [
+        let config_files = [
             FILE.to_owned(),
             format!("{}.status", self.name),
             format!("{}.expect.toml", self.name),
         ];
-        let is_suites = self.test_dir.path() == self.dir.path();
+        let is_suite_dir = self.test_dir.path() == self.dir.path();
         let mut seen: HashMap<String, String> = HashMap::new();
-        let mut twice = None;
-        let mut unnamed = None;
+        let mut duplicate = None;
+        let mut non_utf8 = None;
         let mut dangling = None;
         let visit = |file: FoundFile<'_>| {
             let path = file.name;
-            if is_suites && own.iter().any(|own| own == path) || exclude.is_match(path) {
+            if is_suite_dir && config_files.iter().any(|name| name == path)
+                || exclude.is_match(path)
+            {
                 return;
             }
             if !include.is_match(path) {
@@ -200,12 +202,12 @@ impl CustomOpening<'_> {
                 return;
             }
             if !file.utf8 {
-                unnamed.get_or_insert_with(|| path.to_owned());
+                non_utf8.get_or_insert_with(|| path.to_owned());
                 return;
             }
             let name = if keep_extensions { path } else { stem(path) };
             if let Some(other) = seen.insert(name.to_owned(), path.to_owned()) {
-                twice.get_or_insert((name.to_owned(), other, path.to_owned()));
+                duplicate.get_or_insert((name.to_owned(), other, path.to_owned()));
             }
             found.listed.push(CustomTest {
                 name: name.into(),
@@ -233,12 +235,12 @@ impl CustomOpening<'_> {
         if let Some(link) = dangling {
             return Err(self.refuse(format!("broken link {link}\nhelp: exclude or repair it")));
         }
-        if let Some((name, one, other)) = twice {
+        if let Some((name, one, other)) = duplicate {
             return Err(self.refuse(format!(
                 "{one} and {other} would both be the test '{name}'\nhelp: exclude one of them, or set keep-extensions"
             )));
         }
-        if let Some(first) = unnamed {
+        if let Some(first) = non_utf8 {
             return Err(self.refuse(format!(
                 "the name of {first} is not UTF-8\nhelp: exclude or rename it"
             )));

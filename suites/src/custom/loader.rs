@@ -19,7 +19,7 @@ use crate::files::select::{NameFilter, Pattern};
 use crate::files::{entries, read};
 use crate::kind::{Candidate, Loader, Open, OpenContext, Opened, RunFacts, TypedPath, program_at};
 use crate::kit::error::{OpenError, ReadError};
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 use crate::kit::{text_arg, unique};
 use crate::syntax::python::Problem;
 
@@ -103,7 +103,8 @@ impl Loader for CustomLoader {
             CustomKind::Files {
                 keep_extensions, ..
             } => keep_extensions,
-            // Records are usually named after their files too, but their names need not be paths.
+            // Tests from records are usually named after their files, minus the extension, so map a
+            // typed path that way. A typed name may not be a path at all, so leave it alone.
             CustomKind::List { records: true, .. } if !is_name => false,
             _ => return None,
         };
@@ -141,11 +142,11 @@ impl Loader for CustomLoader {
             None => config(root, &dir)?,
         };
         let dir = binary.map_or(dir, |binary| binary.dir().to_owned());
-        let suite_dir = Place::new(root, &dir);
-        let test_dir = Place::new(root, &suite_dir.join(&config.dir));
+        let suite_dir = ArgDir::new(root, &dir);
+        let test_dir = ArgDir::new(root, &suite_dir.join(&config.dir));
 
         let below = |path: &Path| Arg::below(root, &normalize(path));
-        let places = Values {
+        let placeholder_values = Values {
             root: root.clone(),
             suite: below(suite_dir.path()),
             dir: below(test_dir.path()),
@@ -169,7 +170,7 @@ impl Loader for CustomLoader {
                 dir: suite_dir,
                 test_dir,
                 config,
-                places,
+                placeholder_values,
                 text,
                 has_directory: binary.is_none(),
                 found: None,
@@ -202,13 +203,13 @@ pub struct CustomOpening<'a> {
     /// The suite's name.
     pub name: String,
     /// The suite's directory.
-    pub dir: Place,
+    pub dir: ArgDir,
     /// The directory of the tests.
-    pub test_dir: Place,
+    pub test_dir: ArgDir,
     /// The suite's `suite.toml`.
     pub config: Config,
     /// The values of placeholders.
-    pub places: Values,
+    pub placeholder_values: Values,
     /// The text of the `suite.toml`.
     text: String,
     /// Whether the suite has a directory of its own. A standalone GoogleTest binary does not: it is
@@ -249,7 +250,7 @@ impl CustomOpening<'_> {
             _ => {}
         }
         let filled = word
-            .fill(&self.places)?
+            .fill(&self.placeholder_values)?
             .into_iter()
             .next()
             .unwrap_or(Arg::Text(String::new()));
@@ -306,7 +307,7 @@ impl Open for CustomOpening<'_> {
             let program = self
                 .program(program)
                 .map_err(|placeholder| self.no_value(placeholder))?;
-            self.places.program = program.into_path();
+            self.placeholder_values.program = program.into_path();
         }
         let mut found = self.found.take();
         if let Some(found) = &mut found {
@@ -328,7 +329,7 @@ impl Open for CustomOpening<'_> {
         let setup = config.setup.as_ref().map(|setup| self.setup(setup));
         let setup = setup.transpose().map_err(no_value)?;
         let service = self.service().map_err(no_value)?;
-        let of_tests = |text: &str, command: &OneOrMany| {
+        let parse_test_setup = |text: &str, command: &OneOrMany| {
             let at = command.start();
             let template = parse_command(text, command, SUITE_PLACEHOLDERS)?;
             let setup = self.setup(&template);
@@ -340,15 +341,16 @@ impl Open for CustomOpening<'_> {
             naming(),
             &config.expect,
             opening.reading,
-            &|command| of_tests(text, command),
+            &|command| parse_test_setup(text, command),
         );
         let mut own_files = vec![tables.map_err(|problem| problem.located(&file, text))?];
-        own_files.extend(self.expect_file(naming(), opening.reading, &of_tests)?);
-        let mut own = own_files.iter().flat_map(|file| &file.entries);
+        own_files.extend(self.expect_file(naming(), opening.reading, &parse_test_setup)?);
+        let mut own_entries = own_files.iter().flat_map(|file| &file.entries);
         let setups = setup
             .iter()
             .chain(
-                own.clone()
+                own_entries
+                    .clone()
                     .filter_map(|entry| entry.settings.setup.as_ref()),
             )
             .chain(service.as_ref().map(|service| &service.command))
@@ -374,7 +376,7 @@ impl Open for CustomOpening<'_> {
             ));
         }
         if records.lacks_flags
-            && (!config.flags.is_empty() || own.any(|entry| !entry.flags.is_empty()))
+            && (!config.flags.is_empty() || own_entries.any(|entry| !entry.flags.is_empty()))
         {
             warnings.push(format!(
                 "`flags` is ignored in {} for the records whose command has no {{flags}}",
@@ -420,7 +422,7 @@ impl Open for CustomOpening<'_> {
             dir: self.dir,
             test_dir: self.test_dir,
             config: self.config,
-            places: self.places,
+            placeholder_values: self.placeholder_values,
         };
         suite
             .check_settings(&self.text)
@@ -443,7 +445,7 @@ impl CustomOpening<'_> {
     fn command(&self, command: &Template) -> Result<TestCommand, Placeholder> {
         let (first, args) = command.split_first();
         // Fail early: a suite-level placeholder without a value here has no value for any test.
-        args.fill(&self.places)?;
+        args.fill(&self.placeholder_values)?;
         let program = if first.varies_by_test() {
             TestProgram::PerTest(first)
         } else {
@@ -461,7 +463,7 @@ impl CustomOpening<'_> {
         let (first, rest) = command.split_first();
         Ok(SetupCommand {
             program: self.program(&first)?,
-            args: rest.fill(&self.places)?,
+            args: rest.fill(&self.placeholder_values)?,
             env: config.env.clone(),
             unset_env: config.unset_env.clone(),
             timeout: config.setup_timeout,

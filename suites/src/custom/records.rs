@@ -53,7 +53,7 @@ pub struct RecordRef {
     pub variant: Option<Arc<str>>,
     /// The record's alternative judges, shared between records with identical `judge` keys.
     pub judges: Arc<[JudgeConfig]>,
-    line: Range<usize>,
+    byte_range: Range<usize>,
 }
 
 impl RecordRef {
@@ -170,7 +170,7 @@ impl Records {
 
     /// Parses a record again.
     pub fn get(&self, record: &RecordRef) -> serde_json::Result<Record> {
-        serde_json::from_slice(&self.text[record.line.clone()])
+        serde_json::from_slice(&self.text[record.byte_range.clone()])
     }
 }
 
@@ -222,7 +222,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn add(&mut self, bytes: &[u8], line: Range<usize>) -> Result<(), String> {
+    fn add(&mut self, bytes: &[u8], byte_range: Range<usize>) -> Result<(), String> {
         let record: Record = serde_json::from_slice(bytes.trim_ascii_end())
             .map_err(|error| error.to_string().replace("line 1 column", "column"))?;
         check(&record)?;
@@ -234,7 +234,7 @@ impl Reader<'_> {
         let added = RecordRef {
             variant,
             judges,
-            line,
+            byte_range,
         };
 
         let index = *self

@@ -18,7 +18,7 @@ use crate::kind::{
     SuiteKind, TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 use crate::syntax::python::Problem;
 
 /// A suite defined by a `suite.toml`.
@@ -27,11 +27,11 @@ pub struct CustomSuite {
     /// The contents of the `suite.toml`.
     pub config: Config,
     /// The values of placeholders that all tests share.
-    pub places: Values,
+    pub placeholder_values: Values,
     /// The suite's directory.
-    pub dir: Place,
+    pub dir: ArgDir,
     /// The directory of the tests.
-    pub test_dir: Place,
+    pub test_dir: ArgDir,
     /// The tests; a [`TestKey`] is an index into them.
     pub listed: Vec<CustomTest>,
     /// The tests' records, if the suite uses records.
@@ -132,7 +132,7 @@ impl CustomSuite {
     /// A setting would silently make tests run differently than their author intends.
     pub fn check_settings(&self, text: &str) -> Result<(), Problem> {
         let config = &self.config;
-        let place_of = |word: &str| text.find(word).unwrap_or_default();
+        let offset_of = |word: &str| text.find(word).unwrap_or_default();
         let is_used = |table| {
             self.listed
                 .iter()
@@ -146,7 +146,7 @@ impl CustomSuite {
             && !self.listed.iter().any(|test| input(self, test).is_some())
         {
             return Err(Problem::new(
-                place_of("stdin"),
+                offset_of("stdin"),
                 "this file does not exist for any test",
             ));
         }
@@ -155,13 +155,17 @@ impl CustomSuite {
                 .commands()
                 .any(|command| command.args.has(Placeholder::Port))
         {
-            return Err(Problem::new(place_of("{port}"), "there is no `service`"));
+            return Err(Problem::new(offset_of("{port}"), "there is no `service`"));
         }
         if !config.fresh_dir {
             return Ok(());
         }
         for command in self.commands() {
-            for arg in command.args.fill(&self.places).unwrap_or_default() {
+            for arg in command
+                .args
+                .fill(&self.placeholder_values)
+                .unwrap_or_default()
+            {
                 if let Arg::Text(word) = arg
                     && Path::new(&word).is_relative()
                     && self.run.root().join(&word).is_file()
@@ -169,7 +173,7 @@ impl CustomSuite {
                     let message = format!(
                         "with `fresh-dir`, the file {word} will not be found; write {{root}}/{word}"
                     );
-                    return Err(Problem::new(place_of(&word), message));
+                    return Err(Problem::new(offset_of(&word), message));
                 }
             }
         }
@@ -186,11 +190,11 @@ impl CustomSuite {
         }
         let filled = self
             .commands()
-            .flat_map(|it| it.args.fill(&self.places).unwrap_or_default());
+            .flat_map(|it| it.args.fill(&self.placeholder_values).unwrap_or_default());
         let of_setups = self.setups.iter().flat_map(|setup| setup.args.clone());
         // The engine is sent to the other machine, but its path is rewritten only where it is the
         // program of a command.
-        if let Some(shell @ Arg::Text(path)) = &self.places.shell
+        if let Some(shell @ Arg::Text(path)) = &self.placeholder_values.shell
             && filled.chain(of_setups).any(|arg| arg == *shell)
         {
             return Err(LocalOnly::Argument(path.clone()));
@@ -201,8 +205,7 @@ impl CustomSuite {
     /// Returns the argument used to check that a program starts. For the engine this is an empty
     /// file, which is not safe to pass to an arbitrary program.
     pub fn probe(&self, program: &Program) -> Option<&'static str> {
-        let is_shell =
-            matches!(program, Program::Shell(path) if self.places.shell.as_ref() == Some(path));
+        let is_shell = matches!(program, Program::Shell(path) if self.placeholder_values.shell.as_ref() == Some(path));
         if is_shell {
             Some(EMPTY_SCRIPT)
         } else {

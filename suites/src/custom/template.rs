@@ -266,11 +266,11 @@ fn fill(pieces: &[TemplatePiece], values: &Values) -> Result<Arg, Placeholder> {
             &mut before
         };
         match piece {
-            TemplatePiece::Text(own) => text.push_str(own),
+            TemplatePiece::Text(value) => text.push_str(value),
             TemplatePiece::Placeholder(placeholder) => {
                 match values.one(*placeholder).ok_or(*placeholder)? {
-                    Arg::Text(own) if !placeholder.is_path() => text.push_str(&own),
-                    own => path = Some(own),
+                    Arg::Text(value) if !placeholder.is_path() => text.push_str(&value),
+                    value => path = Some(value),
                 }
             }
         }

@@ -181,7 +181,7 @@ impl Variables {
 /// The result of evaluating a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Truth {
-    /// The condition has this value in every variant.
+    /// The condition's value in the given variant, or in every variant if none was given.
     Known(bool),
     /// The condition's value is unknown because of this problem.
     Unknown(Problem),
@@ -209,7 +209,7 @@ impl Evaluation<'_> {
     /// Evaluates an expression. In lenient evaluation, a problem becomes an unknown value. The
     /// recursion depth is bounded by the parser's nesting limit.
     fn value(&self, expr: &Expr) -> Result<ConditionValue, Stop> {
-        match self.evaluate_strictly(expr) {
+        match self.evaluate_node(expr) {
             Err(Stop::Problem(problem)) if self.variables.lenient => {
                 Ok(ConditionValue::Unknown(problem))
             }
@@ -217,7 +217,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn evaluate_strictly(&self, expr: &Expr) -> Result<ConditionValue, Stop> {
+    fn evaluate_node(&self, expr: &Expr) -> Result<ConditionValue, Stop> {
         Ok(match &expr.kind {
             Kind::Str(text) => ConditionValue::Text(text.clone()),
             Kind::Int(n) => ConditionValue::Int(*n),
@@ -232,8 +232,8 @@ impl Evaluation<'_> {
                 ConditionValue::Unknown(problem) => ConditionValue::Unknown(problem),
                 value => ConditionValue::Bool(!value.is_true()),
             },
-            Kind::And(operands) => return self.first(operands, false),
-            Kind::Or(operands) => return self.first(operands, true),
+            Kind::And(operands) => return self.short_circuit(operands, false),
+            Kind::Or(operands) => return self.short_circuit(operands, true),
             Kind::Compare(first, rest) => {
                 let mut left = self.value(first)?;
                 let mut unknown = None;
@@ -265,7 +265,7 @@ impl Evaluation<'_> {
     /// Evaluates `and` (`decides` is false) or `or` (`decides` is true). Returns the first operand
     /// whose truth is `decides`, otherwise the last operand. The result is unknown if no operand
     /// decides and any of them is unknown.
-    fn first(&self, operands: &[Expr], decides: bool) -> Result<ConditionValue, Stop> {
+    fn short_circuit(&self, operands: &[Expr], decides: bool) -> Result<ConditionValue, Stop> {
         let mut last = ConditionValue::Bool(!decides);
         let mut unknown = None;
         for operand in operands {

@@ -168,7 +168,7 @@ mod tests {
         let file = Arc::new(read(Path::new("config.jsonc"), text).unwrap());
         assert_eq!(file.warnings, ["config.jsonc:5: unknown key 'new'"]);
         let all = Expectations {
-            own: StatusFile::default(),
+            base: StatusFile::default(),
             layers: vec![Layer::new(&file, "s")],
         };
         let outcomes = ["a", "b", "c", "d", "e", "f"]

@@ -123,8 +123,8 @@ impl Entry {
     /// Returns whether the entry applies to the given variant index and mode (true: strict). With
     /// `None`, which is used before variants are known, only entries for all variants and modes
     /// apply.
-    fn applies_to(&self, part: Option<(usize, bool)>) -> bool {
-        let Some((variant, strict)) = part else {
+    fn applies_to(&self, variant_and_mode: Option<(usize, bool)>) -> bool {
+        let Some((variant, strict)) = variant_and_mode else {
             return self.is_general();
         };
         self.variant.is_none_or(|own| own == variant) && self.covers_mode(strict)
@@ -175,7 +175,7 @@ pub struct EntryFile {
     /// The file's entries, in the file's order.
     pub entries: Vec<Entry>,
     /// Whether directory names do not need a trailing slash.
-    pub has_bare_directories: bool,
+    pub allows_bare_directories: bool,
     /// The test262 features whose tests are skipped.
     pub features: SkippedFeatures,
     /// Pairs of a test262 feature and a flag to pass to its tests.
@@ -284,7 +284,7 @@ impl EntryFile {
                 continue;
             }
             index.add(i, name, self.literal);
-            if self.has_bare_directories && !name.ends_with('/') && entry.extension().is_none() {
+            if self.allows_bare_directories && !name.ends_with('/') && entry.extension().is_none() {
                 index.add(i, &format!("{name}/"), self.literal);
             }
             // Users write file names, but test names have no extension.
@@ -520,7 +520,7 @@ impl Layer {
     pub fn matching<'a>(
         &'a self,
         test: Subject<'a>,
-        part: Option<(usize, bool)>,
+        variant_and_mode: Option<(usize, bool)>,
     ) -> impl Iterator<Item = &'a Entry> + 'a {
         let entries = self
             .entries_of(test)
@@ -530,7 +530,7 @@ impl Layer {
             _ => None,
         };
         entries
-            .filter(move |entry| entry.applies_to(part))
+            .filter(move |entry| entry.applies_to(variant_and_mode))
             .chain(unlisted)
     }
 

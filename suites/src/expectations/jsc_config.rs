@@ -113,13 +113,13 @@ impl Reader {
 
 /// Whether a name, or a list of names, includes the host operating system.
 fn includes_host_os(names: &Node) -> Result<bool, YamlError> {
-    let own: &[&str] = match System::HOST {
+    let host_names: &[&str] = match System::HOST {
         System::Linux => &["linux"],
         System::Windows => &["windows", "win"],
         _ => &["macos", "mac", "darwin"],
     };
     for name in names.items().unwrap_or(std::slice::from_ref(names)) {
-        if own.contains(&name.text()?.to_lowercase().as_str()) {
+        if host_names.contains(&name.text()?.to_lowercase().as_str()) {
             return Ok(true);
         }
     }

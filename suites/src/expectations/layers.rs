@@ -20,7 +20,7 @@ use crate::kit::unique;
 #[derive(Clone, Debug, Default)]
 pub struct Expectations {
     /// The suite's own status file.
-    pub own: StatusFile,
+    pub base: StatusFile,
     /// The layers on top of the status file; later ones override earlier ones.
     pub layers: Vec<Layer>,
 }
@@ -46,19 +46,19 @@ impl Expectations {
     /// Returns the paths of the status file and of the layers, which may be relative to the root.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let layers = self.layers.iter().map(|layer| layer.file.path.as_path());
-        let all = layers.chain([self.own.path.as_path()]);
+        let all = layers.chain([self.base.path.as_path()]);
         all.filter(|path| !path.as_os_str().is_empty())
     }
 
     /// Returns the outcomes that apply to a test in every variant and mode. See
     /// [`Self::outcomes_of`] for a specific variant and mode.
     pub fn outcomes(&self, test: Subject<'_>) -> Outcomes {
-        self.outcomes_over(test, self.own.outcomes(test.name))
+        self.outcomes_over(test, self.base.outcomes(test.name))
     }
 
-    /// Like [`Self::outcomes`], but uses `own` instead of the status file's outcomes.
-    pub fn outcomes_over(&self, test: Subject<'_>, own: Outcomes) -> Outcomes {
-        let mut outcomes = self.layered(test, own, None);
+    /// Like [`Self::outcomes`], but uses `base` instead of the status file's outcomes.
+    pub fn outcomes_over(&self, test: Subject<'_>, base: Outcomes) -> Outcomes {
+        let mut outcomes = self.layered(test, base, None);
         // A layer may remove the SKIP for one variant or mode, so the test must not be skipped as a
         // whole.
         if outcomes.has(Outcomes::SKIP) && self.layers.iter().any(|layer| layer.is_specific(test)) {
@@ -77,13 +77,13 @@ impl Expectations {
         variant: usize,
         strict: bool,
     ) -> Outcomes {
-        let of_variant = self.own.outcomes_of_variant(test.name, variant);
+        let of_variant = self.base.outcomes_of_variant(test.name, variant);
         if self.layers.is_empty() {
             return general | of_variant;
         }
         self.layered(
             test,
-            self.own.outcomes(test.name) | of_variant,
+            self.base.outcomes(test.name) | of_variant,
             Some((variant, strict)),
         )
     }
@@ -94,10 +94,10 @@ impl Expectations {
         &self,
         test: Subject<'_>,
         below: Outcomes,
-        part: Option<(usize, bool)>,
+        variant_and_mode: Option<(usize, bool)>,
     ) -> Outcomes {
         self.layers.iter().fold(below, |below, layer| {
-            layer_outcomes(layer, test, part).over(below)
+            layer_outcomes(layer, test, variant_and_mode).over(below)
         })
     }
 
@@ -138,12 +138,12 @@ impl Expectations {
 
     /// Returns the flags for a test in one variant, or without a variant (`None`).
     pub fn flags(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> Vec<String> {
-        let mut flags = self.own.flags(test.name, variant);
-        let part = variant.map(|variant| (variant, strict));
+        let mut flags = self.base.flags(test.name, variant);
+        let variant_and_mode = variant.map(|variant| (variant, strict));
         let more = self
             .layers
             .iter()
-            .flat_map(|layer| layer.matching(test, part));
+            .flat_map(|layer| layer.matching(test, variant_and_mode));
         flags.extend(more.flat_map(|entry| entry.flags.clone()));
         unique(flags)
     }
@@ -151,9 +151,9 @@ impl Expectations {
     /// Returns the subtest rules for a test in one variant, from lowest to highest precedence.
     pub fn subtest_rules(&self, test: Subject<'_>, variant: Option<usize>) -> Vec<SubtestRule> {
         let mut rules = Vec::new();
-        let part = variant.map(|variant| (variant, false));
+        let variant_and_mode = variant.map(|variant| (variant, false));
         for layer in self.layers.iter().filter(|layer| layer.has_subtests) {
-            let mut entries: Vec<&Entry> = layer.matching(test, part).collect();
+            let mut entries: Vec<&Entry> = layer.matching(test, variant_and_mode).collect();
             // A line for this exact test, or for one variant, overrides more general lines
             // regardless of their order.
             entries.sort_by_key(|entry| (!entry.is_pattern(), entry.variant.is_some(), entry.line));
@@ -170,12 +170,12 @@ impl Expectations {
         variant: Option<usize>,
         strict: bool,
     ) -> TestSettings {
-        let part = variant.map(|variant| (variant, strict));
+        let variant_and_mode = variant.map(|variant| (variant, strict));
         let layers = self.layers.iter().filter(|layer| layer.has_settings);
         let mut settings = TestSettings::default();
         for layer in layers {
             // The index returns exact names before patterns, so restore the file order.
-            let mut entries: Vec<&Entry> = layer.matching(test, part).collect();
+            let mut entries: Vec<&Entry> = layer.matching(test, variant_and_mode).collect();
             entries.sort_by_key(|entry| entry.line);
             for entry in entries {
                 settings = entry.settings.clone().over(settings);
@@ -193,13 +193,13 @@ impl Expectations {
         strict: bool,
         keywords: Outcomes,
     ) -> Option<AppliedRule<'a>> {
-        let part = variant.map(|variant| (variant, strict));
+        let variant_and_mode = variant.map(|variant| (variant, strict));
         for layer in self.layers.iter().rev() {
-            let in_force = layer_outcomes(layer, test, part);
+            let in_force = layer_outcomes(layer, test, variant_and_mode);
             // Ignore outcomes that a variant-specific entry has overridden.
             let sought = keywords.difference(Outcomes::DECIDING.difference(in_force));
             if let Some(entry) = layer
-                .matching(test, part)
+                .matching(test, variant_and_mode)
                 .find(|entry| entry.outcomes.has(sought))
             {
                 return Some(AppliedRule::from_entry(entry, layer.file.path.as_path()));
@@ -210,11 +210,11 @@ impl Expectations {
                 return None;
             }
         }
-        let rule = self.own.why(test.name, variant, keywords)?;
+        let rule = self.base.why(test.name, variant, keywords)?;
         Some(AppliedRule {
             rule: &rule.rule,
             condition: &rule.condition,
-            file: self.own.path_of(rule),
+            file: self.base.path_of(rule),
             line: rule.line,
             outcomes: rule.outcomes,
             reason: None,
@@ -224,10 +224,14 @@ impl Expectations {
 
 /// Returns the outcomes and modifiers that a layer sets for a test. Variant-specific entries
 /// override the outcome of general ones.
-fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>) -> Outcomes {
+fn layer_outcomes(
+    layer: &Layer,
+    test: Subject<'_>,
+    variant_and_mode: Option<(usize, bool)>,
+) -> Outcomes {
     let mut all = Outcomes::default();
     let mut of_variant = Outcomes::default();
-    for entry in layer.matching(test, part) {
+    for entry in layer.matching(test, variant_and_mode) {
         if entry.variant_name.is_some() {
             of_variant |= entry.outcomes;
         } else {
@@ -295,7 +299,7 @@ mod tests {
             Layer::new(&Arc::new(file), "s")
         };
         Expectations {
-            own,
+            base: own,
             layers: layers.iter().map(layer).collect(),
         }
     }

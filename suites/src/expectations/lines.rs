@@ -140,7 +140,7 @@ fn parse(text: &str, base: usize) -> Result<LineExpr, Problem> {
     let mut at = 0;
     while let Some(c) = text[at..].chars().next() {
         let rest = &text[at..];
-        let word = rest
+        let word_len = rest
             .find(|c: char| !(c.is_alphanumeric() || c == '_'))
             .unwrap_or(rest.len());
         let len = match c {
@@ -149,7 +149,7 @@ fn parse(text: &str, base: usize) -> Result<LineExpr, Problem> {
                 continue;
             }
             '(' | ')' | '$' | ',' => 1,
-            _ if word > 0 => word,
+            _ if word_len > 0 => word_len,
             _ if ["&&", "||", "==", "!="]
                 .iter()
                 .any(|op| rest.starts_with(op)) =>

@@ -63,7 +63,7 @@ enum FileFormat {
 
 /// Detects a file's format from a line that is unique to one format, else from its extension, else
 /// from its first significant line.
-fn form(path: &Path, text: &str) -> FileFormat {
+fn detect_format(path: &Path, text: &str) -> FileFormat {
     for line in text.lines().map(str::trim_end) {
         match line {
             "[features]" | "[exclude]" => return FileFormat::QuickJsSkips,
@@ -98,7 +98,7 @@ fn form(path: &Path, text: &str) -> FileFormat {
 
 /// Returns whether a file with this name can be recognized as a plain list.
 pub fn may_be_plain_list(path: &Path) -> bool {
-    form(path, "") == FileFormat::Plain
+    detect_format(path, "") == FileFormat::Plain
 }
 
 /// The default name of a project's list of known failures.
@@ -143,8 +143,8 @@ pub(crate) fn read_user_file(
         None => Naming::Across,
     };
     let located = |problem: Problem| problem.located(path, text);
-    let form = form(path, text);
-    let file = match form {
+    let format = detect_format(path, text);
+    let file = match format {
         FileFormat::Jsc | FileFormat::Deno | FileFormat::Status | FileFormat::Table
             if purpose == Purpose::Skips =>
         {
@@ -175,7 +175,7 @@ pub(crate) fn read_user_file(
     };
     // Some formats are only guessed from the extension or the first line. For those, a parse error
     // may mean that the guess was wrong, so it is reported as an unsupported format.
-    let is_certain = match form {
+    let is_certain = match format {
         FileFormat::Plain | FileFormat::Deno | FileFormat::Jsc => false,
         FileFormat::Table => text.contains("[[expect"),
         _ => true,
@@ -193,17 +193,17 @@ mod tests {
 
     #[test]
     fn a_files_name_or_beginning_says_its_form() {
-        let form = |name: &str, text: &str| form(Path::new(name), text);
-        assert_eq!(form("a.status", "x"), FileFormat::Status);
-        assert_eq!(form("a.toml", "[\n"), FileFormat::Table);
-        assert_eq!(form("a.txt", "[a]*"), FileFormat::Plain);
-        assert_eq!(form("known", "# c\n\n[\n[ALWAYS, {"), FileFormat::Status);
-        assert_eq!(form("known", "[[ALWAYS, {}]]"), FileFormat::Status);
-        assert_eq!(form("known", "# c\n[[expect]]\n"), FileFormat::Table);
-        assert_eq!(form("known", "[ab]*/x FAIL"), FileFormat::Plain);
-        assert_eq!(form("expectations.yaml", "# c\n---\n"), FileFormat::Jsc);
-        assert_eq!(form("known", "# c\n---\n"), FileFormat::Jsc);
-        assert_eq!(form("known", ""), FileFormat::Plain);
+        let format = |name: &str, text: &str| detect_format(Path::new(name), text);
+        assert_eq!(format("a.status", "x"), FileFormat::Status);
+        assert_eq!(format("a.toml", "[\n"), FileFormat::Table);
+        assert_eq!(format("a.txt", "[a]*"), FileFormat::Plain);
+        assert_eq!(format("known", "# c\n\n[\n[ALWAYS, {"), FileFormat::Status);
+        assert_eq!(format("known", "[[ALWAYS, {}]]"), FileFormat::Status);
+        assert_eq!(format("known", "# c\n[[expect]]\n"), FileFormat::Table);
+        assert_eq!(format("known", "[ab]*/x FAIL"), FileFormat::Plain);
+        assert_eq!(format("expectations.yaml", "# c\n---\n"), FileFormat::Jsc);
+        assert_eq!(format("known", "# c\n---\n"), FileFormat::Jsc);
+        assert_eq!(format("known", ""), FileFormat::Plain);
     }
 
     #[test]

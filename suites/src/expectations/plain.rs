@@ -112,7 +112,7 @@ pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, 
     };
     let file = read_with(path, text, naming, skip)?;
     Ok(EntryFile {
-        has_bare_directories: true,
+        allows_bare_directories: true,
         ..file
     })
 }
@@ -191,7 +191,7 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
         return Ok(None);
     };
     let after = at + name.len();
-    if let Some(name) = reported(name) {
+    if let Some(name) = quickjs_error_file(name) {
         let strict = words.next().is_some_and(|(_, word)| word == "strict")
             && words.next().is_some_and(|(_, word)| word == "mode:");
         let strictness = if strict {
@@ -266,7 +266,7 @@ pub fn name_in(line: &str) -> Option<&str> {
 
 /// Returns the start of a line up to the end of its name, including the variant if there is one.
 pub fn name_and_variant_in(line: &str) -> Option<&str> {
-    let name = name_in(line).filter(|name| reported(name).is_none())?;
+    let name = name_in(line).filter(|name| quickjs_error_file(name).is_none())?;
     let after = line.len() - line.trim_start().len() + name.len();
     let end = variation(line, after).ok()?.map_or(after, |(_, end)| end);
     Some(&line[..end])
@@ -334,7 +334,7 @@ fn with_outcomes<'a>(
 }
 
 /// Extracts the file from `FILE.js:LINE:`.
-fn reported(word: &str) -> Option<&str> {
+fn quickjs_error_file(word: &str) -> Option<&str> {
     let (file, line) = word.strip_suffix(':')?.rsplit_once(':')?;
     let is_line = !line.is_empty() && line.bytes().all(|byte| byte.is_ascii_digit());
     (is_line && file.ends_with(".js")).then_some(file)

@@ -385,18 +385,18 @@ fn word(expr: &Expr) -> Option<&str> {
 
 /// Checks that every name is a known keyword, even in sections whose condition is false, because
 /// Python evaluates the whole file before V8's runner reads any section.
-fn check_names(expr: &Expr, words: Reading<'_>) -> Result<(), Problem> {
+fn check_names(expr: &Expr, reading: Reading<'_>) -> Result<(), Problem> {
     match &expr.kind {
-        Kind::Name(name) if words.knows(name) => Ok(()),
-        Kind::Name(name) => Err(expr.problem(words.unknown_word(name))),
+        Kind::Name(name) if reading.knows(name) => Ok(()),
+        Kind::Name(name) => Err(expr.problem(reading.unknown_word(name))),
         Kind::Str(_) | Kind::Int(_) => Ok(()),
         Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) | Kind::Sum(items) => {
-            items.iter().try_for_each(|item| check_names(item, words))
+            items.iter().try_for_each(|item| check_names(item, reading))
         }
         Kind::Dict(pairs) => pairs
             .iter()
             .flat_map(|(key, value)| [key, value])
-            .try_for_each(|part| check_names(part, words)),
+            .try_for_each(|part| check_names(part, reading)),
         _ => Err(expr.problem("expected a string, a name, a list or a dictionary")),
     }
 }

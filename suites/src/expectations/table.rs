@@ -205,22 +205,22 @@ pub fn toml_problem(error: &toml::de::Error) -> Problem {
     ];
     let at = error.span().map_or(0, |span| span.start);
     let message = error.message().lines().collect::<Vec<_>>().join(", ");
-    let word = TYPES
+    let reworded = TYPES
         .iter()
         .find_map(|(theirs, ours)| Some(format!("{}{ours}", message.strip_suffix(theirs)?)));
     // Avoid serde's term "variant", which means something else in a test suite.
-    let word = word.or_else(|| {
+    let reworded = reworded.or_else(|| {
         Some(format!(
             "unknown value {}",
             message.strip_prefix("unknown variant ")?
         ))
     });
-    Problem::new(at, word.unwrap_or(message))
+    Problem::new(at, reworded.unwrap_or(message))
 }
 
 /// Returns the file offset of `part` within a value. The offset is exact if the value appears
 /// verbatim in the file. Otherwise, it is the start of the value.
-pub fn place_in(text: &str, span: &Range<usize>, part: &str) -> usize {
+pub fn offset_in(text: &str, span: &Range<usize>, part: &str) -> usize {
     let written = text.get(span.clone()).unwrap_or_default();
     span.start + written.find(part).unwrap_or_default()
 }
@@ -271,7 +271,7 @@ pub fn entries(
         }
         let variants = match &table.when {
             None => Some(vec![None]),
-            Some(when) => holds(text, when, reading)?,
+            Some(when) => matching_variants(text, when, reading)?,
         };
         for feature in &table.features.texts {
             let at = feature.span().start;
@@ -325,13 +325,13 @@ fn entry(text: &str, line: usize, outcomes: Outcomes) -> Entry {
 /// stands for all variants; `None` means that the condition does not hold.
 type MatchingVariants = Option<Vec<Option<usize>>>;
 
-fn holds(
+fn matching_variants(
     text: &str,
     when: &Spanned<String>,
     reading: Reading<'_>,
 ) -> Result<MatchingVariants, Problem> {
     let condition = when.get_ref();
-    let start = place_in(text, &when.span(), condition);
+    let start = offset_in(text, &when.span(), condition);
     let evaluate = |variant| {
         let result = parse(condition).and_then(|expr| reading.variables.evaluate(&expr, variant));
         match result {

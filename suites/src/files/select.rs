@@ -180,18 +180,23 @@ impl NameFilter {
     /// Returns whether a test matches. Calls `matched` with the index of every selector that
     /// matches it.
     pub fn matches(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
-        let mut taken = false;
+        let mut any_matched = false;
         let exact = self.exact.get(name).into_iter().flatten();
         let below = self
             .below
             .iter()
             .filter(|(dir, _)| name.starts_with(dir.as_str()))
             .map(|(_, i)| i);
-        let matches = |own: &&NameGlob| {
-            own.glob
-                .matches_chars(own.before.chars().chain(name.chars()))
+        let matches = |entry: &&NameGlob| {
+            entry
+                .glob
+                .matches_chars(entry.before.chars().chain(name.chars()))
         };
-        let globs = self.globs.iter().filter(matches).map(|own| &own.selector);
+        let globs = self
+            .globs
+            .iter()
+            .filter(matches)
+            .map(|entry| &entry.selector);
         let components = self.components.iter();
         let components = components
             .filter(|(pattern, _)| pattern.matches_name(name))
@@ -205,19 +210,19 @@ impl NameFilter {
             .chain(components)
         {
             matched(*i);
-            taken = true;
+            any_matched = true;
         }
-        taken
+        any_matched
     }
 
     /// Like [`Self::matches`], for a test that may be part of a file: `a/b` also matches if `a`
     /// does.
     pub fn matches_with_ancestors(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
-        let mut taken = self.matches(name, &mut matched);
+        let mut any_matched = self.matches(name, &mut matched);
         for (end, _) in name.match_indices('/') {
-            taken |= self.matches(&name[..end], &mut matched);
+            any_matched |= self.matches(&name[..end], &mut matched);
         }
-        taken
+        any_matched
     }
 
     /// Returns prefixes such that every matching name starts with one of them. An empty prefix
@@ -225,7 +230,7 @@ impl NameFilter {
     pub fn prefixes(&self) -> impl Iterator<Item = &str> {
         let takes_any = self.matches_all() || !self.components.is_empty();
         let below = self.below.iter().map(|(dir, _)| dir);
-        let starts = self.globs.iter().map(|own| &own.start);
+        let starts = self.globs.iter().map(|entry| &entry.start);
         let all = self.exact.keys().chain(below).chain(starts);
         all.map(String::as_str).chain(takes_any.then_some(""))
     }
@@ -246,10 +251,9 @@ impl NameFilter {
                 .below
                 .iter()
                 .any(|(dir, _)| dir.starts_with(prefix) || prefix.starts_with(dir.as_str()))
-            || self
-                .globs
-                .iter()
-                .any(|own| own.start.starts_with(prefix) || prefix.starts_with(own.start.as_str()))
+            || self.globs.iter().any(|entry| {
+                entry.start.starts_with(prefix) || prefix.starts_with(entry.start.as_str())
+            })
     }
 }
 

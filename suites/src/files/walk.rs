@@ -109,7 +109,7 @@ pub fn walk(
         path: root.to_path_buf(),
         prefix: String::new(),
         utf8: true,
-        links: Vec::new(),
+        link_parents: Vec::new(),
     }];
     let mut name = String::new();
     while let Some(directory) = pending.pop() {
@@ -189,9 +189,9 @@ pub fn walk(
             let path = directory.path.join(&name);
             // Each directory tracks the links that were followed to reach it. A link forms a cycle
             // if its target contains the parent directory of any of those links.
-            let links = if is_link {
+            let link_parents = if is_link {
                 match directory.follow(&path) {
-                    Ok(Some(links)) => links,
+                    Ok(Some(link_parents)) => link_parents,
                     Ok(None) => {
                         let path = path.display();
                         warnings.push(format!(
@@ -202,14 +202,14 @@ pub fn walk(
                     Err(source) => return Err(ReadError { path, source }),
                 }
             } else {
-                directory.links.clone()
+                directory.link_parents.clone()
             };
             let utf8 = directory.utf8 && name.to_str().is_some();
             pending.push(Directory {
                 path,
                 prefix,
                 utf8,
-                links,
+                link_parents,
             });
         }
     }
@@ -235,7 +235,7 @@ struct Directory {
     utf8: bool,
     /// The real paths of the parent directories of the symbolic links that were followed to reach
     /// this directory.
-    links: Vec<PathBuf>,
+    link_parents: Vec<PathBuf>,
 }
 
 /// A directory's files, each with whether it is a broken link, and its subdirectories, each with
@@ -275,17 +275,17 @@ impl Directory {
         Ok((files, subdirectories))
     }
 
-    /// Returns the chain of links that leads to the target of the link at `path`, or `None` if
+    /// Returns the [`Self::link_parents`] for the target of the link at `path`, or `None` if
     /// following it would form a cycle.
     ///
     /// # Errors
     /// The target cannot be resolved.
     fn follow(&self, path: &Path) -> std::io::Result<Option<Vec<PathBuf>>> {
         let target = path.real_path()?;
-        let mut links = self.links.clone();
-        links.push(self.path.real_path()?);
-        let is_cycle = links.iter().any(|from| from.starts_with(&target));
-        Ok((!is_cycle).then_some(links))
+        let mut link_parents = self.link_parents.clone();
+        link_parents.push(self.path.real_path()?);
+        let is_cycle = link_parents.iter().any(|from| from.starts_with(&target));
+        Ok((!is_cycle).then_some(link_parents))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::expectations::{EntryFile, Reading, StatusFile};
 use crate::files::python::PythonScript;
 use crate::files::select::{NameFilter, Pattern, Selector};
 use crate::kit::error::OpenError;
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 
 mod facts;
 mod suite;
@@ -134,7 +134,7 @@ pub struct OpenContext<'a> {
     /// The suite's name.
     pub name: &'a str,
     /// The suite's directory.
-    pub dir: Place,
+    pub dir: ArgDir,
     /// The context in which the suite's expectations are read.
     pub reading: Reading<'a>,
     /// Whether the suite was selected only through groups, not by name. Tests whose programs are

@@ -154,7 +154,7 @@ pub struct TestFile<'a> {
     /// one.
     pub detail: Option<&'static str>,
     /// Whether another test has the same name.
-    pub has_module_sibling: bool,
+    pub shares_name: bool,
 }
 
 /// A test whose source was read.

@@ -155,7 +155,7 @@ option_group! {
 impl V8Options {
     /// The keys of the options that only V8's suites use. The others describe the build, which all
     /// suites share.
-    pub const FOR_OWN_SUITES: [&str; 2] = ["no-harness", "isolates"];
+    pub const FOR_V8_SUITES: [&str; 2] = ["no-harness", "isolates"];
 
     /// Returns the options for a build with these [flags](BuildFlags::names). Unknown names are
     /// ignored.

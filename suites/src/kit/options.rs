@@ -89,7 +89,7 @@ pub struct Options {
     pub cache: Option<PathBuf>,
     /// Whether tests are only listed, not run. The build's programs must then exist only if they
     /// list their own tests.
-    pub lists: bool,
+    pub list_only: bool,
 }
 
 impl Options {
@@ -155,7 +155,7 @@ impl Default for Options {
             shell: Shell::default(),
             warm: None,
             cache: None,
-            lists: false,
+            list_only: false,
         }
     }
 }
@@ -279,7 +279,7 @@ pub enum Sharding {
     /// Round-robin by test; a test's variants stay together (V8 6 and 7).
     Tests,
     /// Round-robin by test instance, suite by suite (V8 3 to 5).
-    Subtests,
+    Instances,
     /// Round-robin by the path of the file (Node).
     Files,
 }

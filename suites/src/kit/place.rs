@@ -8,15 +8,15 @@ use flotilla_messages::{Arg, with_bytes_shown};
 /// A directory whose files are passed as arguments. If it is inside the root, the arguments are
 /// relative to the root.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct ArgDir {
     path: PathBuf,
     /// The path relative to the root, with a trailing slash, if the directory is inside the root.
     /// Empty for the root itself.
     relative: Option<String>,
 }
 
-impl Place {
-    /// Creates a place for the directory `path` of a tree whose root is `root`.
+impl ArgDir {
+    /// Wraps the directory `path` of a tree whose root is `root`.
     pub fn new(root: &Path, path: &Path) -> Self {
         let path = normalize(path);
         let relative = match Arg::below(root, &path) {
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn files_are_named_relative_to_the_root_where_they_can_be() {
         let root = Path::new("/v8");
-        let inside = Place::new(root, Path::new("/v8/test/./mjsunit"));
+        let inside = ArgDir::new(root, Path::new("/v8/test/./mjsunit"));
         assert_eq!(
             inside.arg("a/b.js"),
             Arg::Path("test/mjsunit/a/b.js".into())
@@ -70,8 +70,11 @@ mod tests {
             inside.arg_normalized(root, "../x.js"),
             Arg::Path("test/x.js".into())
         );
-        let outside = Place::new(root, Path::new("/other/mjsunit"));
+        let outside = ArgDir::new(root, Path::new("/other/mjsunit"));
         assert_eq!(outside.arg("b.js"), Arg::Text("/other/mjsunit/b.js".into()));
-        assert_eq!(Place::new(root, root).arg("b.js"), Arg::Path("b.js".into()));
+        assert_eq!(
+            ArgDir::new(root, root).arg("b.js"),
+            Arg::Path("b.js".into())
+        );
     }
 }

@@ -283,7 +283,7 @@ fn plain_case(
 ) -> Result<TestCase, TestError> {
     let checkout = &suite.checkout;
     let options = &checkout.run.options.node;
-    if context.runs && !checkout.run.options.lists {
+    if context.runs && !checkout.run.options.list_only {
         check_built(suite, &context.name.name)?;
     }
     let mut expectation = context.expectation(None);
@@ -326,20 +326,23 @@ fn plain_case(
 }
 
 /// Returns the index of the binary in a command of the upstream runner.
-fn binary_index(suite: &NodeSuite, own: &UpstreamTest) -> Option<usize> {
+fn binary_index(suite: &NodeSuite, upstream: &UpstreamTest) -> Option<usize> {
     let Program::Shell(binary) = &suite.checkout.program else {
         return None;
     };
     let binary = binary.resolve(suite.checkout.run.root());
-    own.argv.iter().position(|word| binary == word.as_str())
+    upstream
+        .argv
+        .iter()
+        .position(|word| binary == word.as_str())
 }
 
 /// Whether we can run and judge a test that the upstream runner listed.
-pub fn supports_upstream(suite: &NodeSuite, own: &UpstreamTest) -> bool {
+pub fn supports_upstream(suite: &NodeSuite, upstream: &UpstreamTest) -> bool {
     let has_known_judge =
-        own.judge.as_deref() == Some("exit code") || own.text("expected file").is_some();
-    let has_known_input = own.has("terminal") || !own.has("input");
-    has_known_judge && has_known_input && binary_index(suite, own).is_some()
+        upstream.judge.as_deref() == Some("exit code") || upstream.text("expected file").is_some();
+    let has_known_input = upstream.has("terminal") || !upstream.has("input");
+    has_known_judge && has_known_input && binary_index(suite, upstream).is_some()
 }
 
 /// Builds the case for a test that the upstream runner listed.
@@ -348,7 +351,7 @@ pub fn supports_upstream(suite: &NodeSuite, own: &UpstreamTest) -> bool {
 /// The test's addon is not built.
 pub fn case_from_upstream(
     suite: &NodeSuite,
-    own: &UpstreamTest,
+    upstream: &UpstreamTest,
     context: CaseContext<'_>,
 ) -> Result<TestCase, TestError> {
     let NodeCheckout {
@@ -358,11 +361,11 @@ pub fn case_from_upstream(
         ..
     } = &*suite.checkout;
     let root = run.root();
-    let file = own.file.clone().unwrap_or_default();
-    let binary = binary_index(suite, own).ok_or(FileError::NoSuchTest)?;
+    let file = upstream.file.clone().unwrap_or_default();
+    let binary = binary_index(suite, upstream).ok_or(FileError::NoSuchTest)?;
     // Flags must precede the script, which is the test file unless `--worker` inserts a wrapper
     // before it.
-    let words = &own.argv[binary + 1..];
+    let words = &upstream.argv[binary + 1..];
     let mut script = words
         .iter()
         .position(|word| Path::new(word) == file)
@@ -384,12 +387,12 @@ pub fn case_from_upstream(
     .concat();
     let args = words.iter().map(|word| portable_arg(word, root)).collect();
 
-    let terminal = own.has("terminal");
-    let template = (own.judge.as_deref() != Some("exit code")).then(|| NodeTemplate {
+    let terminal = upstream.has("terminal");
+    let template = (upstream.judge.as_deref() != Some("exit code")).then(|| NodeTemplate {
         basename: file.file_name().unwrap_or_default().display().to_string(),
         terminal,
     });
-    let input = own
+    let input = upstream
         .has("input")
         .then(|| Arg::below(root, &file.with_extension("in")));
     let process = ProcessSetup {
@@ -399,8 +402,8 @@ pub fn case_from_upstream(
             Streams::Files
         },
         input,
-        address_space: own.facts.get("address space").and_then(Value::as_u64),
-        no_core: own.has("core dumps disabled"),
+        address_space: upstream.facts.get("address space").and_then(Value::as_u64),
+        no_core: upstream.has("core dumps disabled"),
         ..plain_process(suite)
     };
     let mut case = plain_case(
@@ -408,14 +411,14 @@ pub fn case_from_upstream(
         context,
         args,
         1.0,
-        own.has("inverted outcome"),
+        upstream.has("inverted outcome"),
         template,
     )?;
-    case.prefix.extend_from_slice(&own.argv[..binary]);
+    case.prefix.extend_from_slice(&upstream.argv[..binary]);
     case.env.clone_from(&runtime.env);
-    case.serial = own.has("serial execution");
+    case.serial = upstream.has("serial execution");
     case.process = Some(Box::new(process));
-    Ok(own.applied_to(case, root))
+    Ok(upstream.applied_to(case, root))
 }
 
 /// Makes every outcome an expected one, and returns the outcomes that were added.

@@ -51,7 +51,7 @@ impl NodeCheckout {
             return Err(OpenError::option("--shell", "builtin", reason));
         };
         let binary = PathBuf::from(path.resolve(root));
-        if options.uses_tree_engine() && !options.lists && !binary.exists() {
+        if options.uses_tree_engine() && !options.list_only && !binary.exists() {
             let shown = |(dir, _): &(PathBuf, &str)| {
                 run.relative(&dir.join(run.rules.shell))
                     .display()
@@ -184,7 +184,7 @@ fn probe_binary(
     let file = run.relative(binary).to_owned();
     match BinaryFacts::probe(binary, runtime, &run.options.listings) {
         Ok(facts) => Ok(facts),
-        Err(reason @ ProbeError::NoAnswer(_)) if !run.options.lists && !is_wrapped => {
+        Err(reason @ ProbeError::NoAnswer(_)) if !run.options.list_only && !is_wrapped => {
             Err(OpenError::Suite {
                 file,
                 reason: format!("cannot determine its architecture: {reason}"),

@@ -34,7 +34,7 @@ const LEVELS: [&[&str]; 3] = [&["&&", "||", ","], &["if"], &["==", "!="]];
 
 /// The remaining tokens in reverse order, each with its byte offset.
 struct StatusTokens<'a> {
-    left: Vec<(usize, &'a str)>,
+    remaining: Vec<(usize, &'a str)>,
     end: usize,
 }
 
@@ -44,7 +44,7 @@ fn is_word(c: char) -> bool {
 
 impl<'a> StatusTokens<'a> {
     fn new(text: &'a str, offset: usize) -> Result<Self, Problem> {
-        let mut left = Vec::new();
+        let mut remaining = Vec::new();
         let mut rest = text.trim_start();
         while let Some(first) = rest.chars().next() {
             let at = offset + text.len() - rest.len();
@@ -56,21 +56,21 @@ impl<'a> StatusTokens<'a> {
                 None if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
                 None => return Err(Problem::new(at, format!("unexpected character {first:?}"))),
             };
-            if left.len() == MAX_TOKENS {
+            if remaining.len() == MAX_TOKENS {
                 return Err(Problem::new(at, "the expression is too long"));
             }
-            left.push((at, &rest[..length]));
+            remaining.push((at, &rest[..length]));
             rest = rest[length..].trim_start();
         }
-        left.reverse();
+        remaining.reverse();
         Ok(Self {
-            left,
+            remaining,
             end: offset + text.trim_end().len(),
         })
     }
 
     fn next(&mut self) -> (usize, &'a str) {
-        self.left.pop().unwrap_or((self.end, ""))
+        self.remaining.pop().unwrap_or((self.end, ""))
     }
 
     fn binary(&mut self, level: usize) -> Result<StatusExpr, Problem> {
@@ -80,7 +80,7 @@ impl<'a> StatusTokens<'a> {
         let mut left = self.binary(level + 1)?;
         while let Some(operator) = operators
             .iter()
-            .find(|it| self.left.last().is_some_and(|(_, next)| next == *it))
+            .find(|it| self.remaining.last().is_some_and(|(_, next)| next == *it))
         {
             let (at, _) = self.next();
             let right = self.binary(level + 1)?;

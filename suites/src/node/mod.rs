@@ -3,7 +3,7 @@
 //!
 //! If the checkout's Python code matches a known version, a run executes no Python. Differences
 //! between known versions are detected from the source of their scripts ([`script`]). With unknown
-//! Python code, the upstream runner is queried instead ([`own_listing`]).
+//! Python code, the upstream runner is queried instead ([`upstream_listing`]).
 //!
 //! [`NodeTree`] finds the version and the binary. Opening the first suite also opens the
 //! [`checkout`], which reads all [`status`] files, since any of them may contain rules for any
@@ -13,7 +13,6 @@
 mod case;
 mod checkout;
 mod expression;
-mod own_listing;
 mod runtime;
 mod script;
 mod select;
@@ -21,6 +20,7 @@ mod status;
 mod suite;
 mod testcfg;
 mod tree;
+mod upstream_listing;
 
 pub use runtime::Runtime;
 pub use status::NodeStatus;

@@ -44,7 +44,7 @@ pub struct Runtime {
     pub(super) is_node: bool,
     /// The arguments that precede a test's flags.
     args: Vec<String>,
-    /// Replaces `args` for tests that use `node:test`.
+    /// Replaces `args` for tests that import `node:test`.
     test_args: Option<Vec<String>>,
     /// The arguments that precede an inline script.
     pub(super) eval: Vec<String>,
@@ -185,11 +185,11 @@ impl Runtime {
     pub(super) fn args(
         &self,
         flags: &[String],
-        uses_node_test: bool,
+        imports_node_test: bool,
         env: &mut BTreeMap<String, String>,
     ) -> Vec<String> {
         let mut args = match &self.test_args {
-            Some(args) if uses_node_test => args.clone(),
+            Some(args) if imports_node_test => args.clone(),
             _ => self.args.clone(),
         };
         let mut joined: BTreeMap<&str, Vec<String>> = BTreeMap::new();

@@ -19,7 +19,7 @@ use crate::kind::{
 };
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::NodeOptions;
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 
 /// The V8 files that tests in Node 18 to 25 read: `parallel/test-icu-minimum-version` and
 /// `js-native-api/test_general/testInstanceOf`.
@@ -37,7 +37,7 @@ pub struct NodeSuite {
     /// The suite's name.
     pub name: String,
     /// The suite's directory.
-    pub dir: Place,
+    pub dir: ArgDir,
     /// The parsed `testcfg.py`.
     pub config: Testcfg,
     /// The suite's tests; a [`TestKey`] is an index into them.
@@ -111,8 +111,7 @@ impl SuiteKind for Arc<NodeSuite> {
         Some(TestFile {
             path: &test.file,
             detail: test.is_module_sibling.then_some("mjs"),
-            has_module_sibling: test.is_module_sibling
-                || next.is_some_and(|next| next.is_module_sibling),
+            shares_name: test.is_module_sibling || next.is_some_and(|next| next.is_module_sibling),
         })
     }
 
@@ -142,16 +141,16 @@ impl SuiteKind for Arc<NodeSuite> {
         )?))
     }
 
-    fn supports_upstream(&self, own: &UpstreamTest) -> bool {
-        case::supports_upstream(self, own)
+    fn supports_upstream(&self, upstream: &UpstreamTest) -> bool {
+        case::supports_upstream(self, upstream)
     }
 
     fn case_from_upstream(
         &self,
-        own: &UpstreamTest,
+        upstream: &UpstreamTest,
         context: CaseContext<'_>,
     ) -> Result<TestCase, TestError> {
-        case::case_from_upstream(self, own, context)
+        case::case_from_upstream(self, upstream, context)
     }
 
     /// Returns the files that a remote machine needs. Tests read files from all over the checkout,

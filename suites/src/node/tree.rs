@@ -12,7 +12,7 @@ use super::script::UpstreamRules;
 use super::status::RuleTarget;
 use super::suite::{NodeSuite, is_serial};
 use super::testcfg::{SuiteClass, Testcfg, find, without_extension};
-use super::{own_listing, select};
+use super::{select, upstream_listing};
 use crate::expectations::Vocabulary;
 use crate::files::known::KnownCode;
 use crate::files::names_in;
@@ -149,18 +149,18 @@ impl NodeTree {
 
     /// Returns the query that makes `tools/test.py` list the selected tests.
     pub fn query(&self) -> RunnerQuery {
-        own_listing::query(&self.run)
+        upstream_listing::query(&self.run)
     }
 
     /// Returns the query whose result replaces our own listing of the suites of `selectors`.
     pub fn listing_query(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
-        if !own_listing::is_built(&self.run) {
+        if !upstream_listing::is_built(&self.run) {
             return Err("that requires a Node binary");
         }
         if self.checkout.get().is_some_and(|it| !it.runtime.is_node) {
             return Err("it supports only Node");
         }
-        Ok(own_listing::listing_query(&self.run, selectors))
+        Ok(upstream_listing::listing_query(&self.run, selectors))
     }
 }
 
@@ -287,8 +287,8 @@ fn unknown_runner(root: &ReadRoot) -> Option<&'static str> {
 /// reports.
 fn query_default_suites(run: &mut RunFacts) {
     let mut all = suites(run.root(), &run.test_root);
-    let own = match own_listing::default_suites(run, &all) {
-        Ok(own) => own,
+    let upstream_defaults = match upstream_listing::default_suites(run, &all) {
+        Ok(upstream_defaults) => upstream_defaults,
         // The query for each suite will fail in the same way, and the error is reported then.
         Err(error) => return log::debug!("{RUNNER} did not report its default suites: {error}"),
     };
@@ -296,7 +296,7 @@ fn query_default_suites(run: &mut RunFacts) {
     all.retain(|suite| {
         let is_upstream_suite = is_suite(&run.test_root.join(suite));
         if is_upstream_suite {
-            own.contains(suite)
+            upstream_defaults.contains(suite)
         } else {
             inferred.contains(suite)
         }

@@ -51,7 +51,7 @@ pub struct SelectionContext<'a> {
     /// All directories that may be suites.
     pub directories: BTreeSet<String>,
     /// The directories that some kind recognizes as suites.
-    pub known: Vec<String>,
+    pub known_suites: Vec<String>,
 }
 
 /// Suites that are listed in groups but cannot run.
@@ -65,14 +65,14 @@ struct SkippedSuites {
 
 impl<'a> SelectionContext<'a> {
     /// Returns the context for a tree with these suites.
-    pub fn new(project: &'a Project, known: Vec<String>) -> Self {
+    pub fn new(project: &'a Project, known_suites: Vec<String>) -> Self {
         let run = &project.run;
         Self {
             run,
             test_root: &run.test_root,
             project,
             directories: BTreeSet::new(),
-            known,
+            known_suites,
         }
     }
 
@@ -88,7 +88,7 @@ impl<'a> SelectionContext<'a> {
                 .loader(&context.test_root.join(name), name)
                 .is_some()
             {
-                context.known.push(name.clone());
+                context.known_suites.push(name.clone());
             }
         }
         Ok(context)
@@ -106,7 +106,7 @@ impl<'a> SelectionContext<'a> {
             previous_tests,
             ..
         } = &self.run.options;
-        let is_all = tests.is_empty() || tests.iter().any(|text| self.places().is_all(text));
+        let is_all = tests.is_empty() || tests.iter().any(|text| self.path_resolver().is_all(text));
         let mut ignored = Vec::new();
         if is_all && previous_tests.is_empty() {
             self.check_all()?;
@@ -124,13 +124,13 @@ impl<'a> SelectionContext<'a> {
         }
         for text in tests {
             for loader in self.project.loaders() {
-                ignored.extend(loader.check_typed(text, &self.known)?);
+                ignored.extend(loader.check_typed(text, &self.known_suites)?);
             }
         }
         if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text)) {
             return Err(OpenError::NoMatch {
                 pattern: pattern.clone(),
-                known: self.known.clone(),
+                known: self.known_suites.clone(),
             });
         }
         let selectors = self.requested_selectors()?;
@@ -156,7 +156,7 @@ impl<'a> SelectionContext<'a> {
             );
             return Err(OpenError::NoSuites {
                 why: ignored,
-                known: self.known.clone(),
+                known: self.known_suites.clone(),
             });
         }
         warnings.extend(ignored);
@@ -193,7 +193,7 @@ impl<'a> SelectionContext<'a> {
                 }));
             }
             let is_kind_specific =
-                self.known.len() == 1 && self.kind_specific_selectors(text).is_some();
+                self.known_suites.len() == 1 && self.kind_specific_selectors(text).is_some();
             // Also treat the whole argument as a name, since a test's real name may end in
             // parentheses.
             let selectors = match Selector::new(text, Origin::Pattern) {
@@ -204,7 +204,7 @@ impl<'a> SelectionContext<'a> {
                         && self.is_pattern_of_names(text)
                         && !is_kind_specific =>
                 {
-                    self.selectors_of_pattern(text, &self.known)
+                    self.selectors_of_pattern(text, &self.known_suites)
                 }
                 _ => self.selectors_of_text(text),
             };
@@ -225,13 +225,13 @@ impl<'a> SelectionContext<'a> {
     /// Whether an argument that contains `*` is a pattern over full names, rather than a path or a
     /// quoted name.
     fn is_pattern_of_names(&self, text: &str) -> bool {
-        unquote(text).is_none() && self.places().selector(text).is_none()
+        unquote(text).is_none() && self.path_resolver().selector(text).is_none()
     }
 
     /// Returns whether `text` is a pattern over full names that cannot match any suite.
     fn matches_nothing(&self, text: &str) -> bool {
         text.contains('*')
-            && !self.places().is_all(text)
+            && !self.path_resolver().is_all(text)
             && self.run.group(text).is_none()
             && self.selectors_of_text(text).is_empty()
     }
@@ -244,7 +244,7 @@ impl<'a> SelectionContext<'a> {
         Ok(())
     }
 
-    fn places(&self) -> PathResolver<'a> {
+    fn path_resolver(&self) -> PathResolver<'a> {
         let root = self.run.root();
         let here = self.run.options.here.as_deref();
         PathResolver {
@@ -315,7 +315,7 @@ impl<'a> SelectionContext<'a> {
                 None if !is_named => skipped.unsupported.push(selector.suite.clone()),
                 None if exists => {
                     let name = selector.suite.clone();
-                    let known = self.known.clone();
+                    let known = self.known_suites.clone();
                     return Err(OpenError::UnsupportedSuite { name, known });
                 }
                 _ => return Err(self.unknown_suite(selector)),
@@ -398,7 +398,7 @@ impl<'a> SelectionContext<'a> {
         let others = self
             .directories
             .iter()
-            .filter(|name| !self.known.contains(name));
+            .filter(|name| !self.known_suites.contains(name));
         let mut below: Vec<PathBuf> = others.map(|name| self.test_root.join(name)).collect();
         let mut found = Vec::new();
         let mut seen = 0;
@@ -430,7 +430,7 @@ impl<'a> SelectionContext<'a> {
     pub fn test_of_file(&self, path: &str) -> Option<String> {
         let selector = PathResolver {
             here: None,
-            ..self.places()
+            ..self.path_resolver()
         }
         .selector(path)?;
         match selector.pattern {
@@ -442,13 +442,17 @@ impl<'a> SelectionContext<'a> {
     /// Returns the names of the tree's suites, followed by those of its groups.
     fn suites_and_groups(&self) -> impl Iterator<Item = &str> {
         let groups = self.run.groups.iter().map(|(name, _)| name);
-        self.known.iter().chain(groups).map(String::as_str)
+        self.known_suites.iter().chain(groups).map(String::as_str)
     }
 
     /// Returns the suites that run if none is specified: the `default` group plus the suites
     /// defined by options, or else all suites.
     fn default_suites(&self) -> Vec<String> {
-        let mut suites = self.run.group(DEFAULT).unwrap_or(&self.known).to_vec();
+        let mut suites = self
+            .run
+            .group(DEFAULT)
+            .unwrap_or(&self.known_suites)
+            .to_vec();
         for name in &self.project.named_suites {
             if !suites.contains(name) {
                 suites.push(name.clone());
@@ -487,20 +491,20 @@ impl<'a> SelectionContext<'a> {
             return None;
         }
         let first = word.split('/').next().unwrap_or_default();
-        let places = [
+        let search_dirs = [
             Some(self.test_root),
             Some(self.run.root()),
             options.here.as_deref(),
         ];
-        let is_path = places
+        let is_path = search_dirs
             .into_iter()
             .flatten()
             .any(|dir| dir.join(first).exists());
         let has_meaning = is_path
             || nearest(first, self.suites_and_groups()).is_some()
             || self.kind_specific_selectors(word).is_some()
-            || self.places().selector(word).is_some()
-            || self.places().name_from_here(word).is_some();
+            || self.path_resolver().selector(word).is_some()
+            || self.path_resolver().name_from_here(word).is_some();
         (!has_meaning).then_some(word)
     }
 
@@ -516,14 +520,17 @@ impl<'a> SelectionContext<'a> {
         if let Some(group) = self.run.group(text) {
             return whole_suites(group);
         }
-        let places = self.places();
-        if places.is_all(text) {
-            return whole_suites(&self.known);
+        let path_resolver = self.path_resolver();
+        if path_resolver.is_all(text) {
+            return whole_suites(&self.known_suites);
         }
         if let Some(selectors) = self.kind_specific_selectors(text) {
             return selectors;
         }
-        if let Some(selector) = places.selector(text).or_else(|| self.missing_file(text)) {
+        if let Some(selector) = path_resolver
+            .selector(text)
+            .or_else(|| self.missing_file(text))
+        {
             return vec![selector];
         }
         let named = Selector::new(text, Origin::Named);
@@ -532,10 +539,10 @@ impl<'a> SelectionContext<'a> {
         }
         // If the first component is a suite, take the name literally rather than relative to the
         // current directory.
-        if self.test_root.join(&named.suite).is_dir() || self.known.contains(&named.suite) {
+        if self.test_root.join(&named.suite).is_dir() || self.known_suites.contains(&named.suite) {
             return vec![named];
         }
-        vec![places.name_from_here(text).unwrap_or(named)]
+        vec![path_resolver.name_from_here(text).unwrap_or(named)]
     }
 
     /// Returns the selector for a file that does not exist, such as `test/mjsunit/arra-sort.js`.
@@ -552,14 +559,14 @@ impl<'a> SelectionContext<'a> {
             .or_else(|| inside.strip_suffix(".mjs"))
             .unwrap_or(inside);
         let found = Selector::new(bare, Origin::Named);
-        let is_known = self.known.contains(&found.suite);
+        let is_known = self.known_suites.contains(&found.suite);
         is_known.then(|| found.with_text(text))
     }
 
     /// Returns the selectors for a TESTS argument that uses the syntax of a specific kind of suite.
     fn kind_specific_selectors(&self, text: &str) -> Option<Vec<Selector>> {
         let mut loaders = self.project.loaders();
-        loaders.find_map(|loader| loader.selectors(text, &self.known))
+        loaders.find_map(|loader| loader.selectors(text, &self.known_suites))
     }
 
     /// Returns the selectors for a pattern over full names, such as `*array*`, in each of `suites`
@@ -601,12 +608,12 @@ impl<'a> SelectionContext<'a> {
             .or_else(|| {
                 self.project
                     .loaders()
-                    .find_map(|loader| loader.nearest(name, &self.known))
+                    .find_map(|loader| loader.nearest(name, &self.known_suites))
             });
         OpenError::UnknownSuite {
             name: name.to_owned(),
             nearest,
-            known: self.known.clone(),
+            known: self.known_suites.clone(),
         }
     }
 }

@@ -100,7 +100,7 @@ impl Tree {
     pub fn description(&self) -> Description {
         let programs = self.suites.iter().flat_map(|suite| &suite.info.programs);
         let engines: BTreeSet<String> = programs.map(shown).collect();
-        let selected = self.variants.iter().take(self.selected_variants);
+        let selected = self.variants.iter().take(self.selected_variant_count);
         Description {
             variants: selected.map(|variant| variant.name.clone()).collect(),
             // There is no engine only if all suites are custom ones whose tests are themselves

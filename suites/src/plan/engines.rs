@@ -57,7 +57,8 @@ fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineEr
             continue;
         };
         let path = PathBuf::from(shell.resolve(run.root()));
-        // Without a build, the path of one of its shells has no directory.
+        // A bare file name means that the shell was not located: it is not in PATH, or there is no
+        // build directory.
         let reason = if path.components().count() < 2 && suite.info.looks_in_path {
             "was not found in PATH".into()
         } else if path.components().count() < 2 {

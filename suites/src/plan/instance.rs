@@ -163,7 +163,7 @@ impl<'a> Instance<'a> {
         if self.upstream.is_some() {
             // The upstream runner's command already includes the flags from the suite's status
             // file, which are listed first.
-            flags.drain(..status.own.flags(test.name, key.variant).len());
+            flags.drain(..status.base.flags(test.name, key.variant).len());
         }
         if status.has_feature_flags() {
             let of_features = test.with_source(|source| status.feature_flags(source.features()));
@@ -291,7 +291,7 @@ impl<'a> Instance<'a> {
         // In a tree that is newer than the known versions, some rules have conditions that cannot
         // be evaluated. If such a rule might give the test the outcomes that an option selects, the
         // test runs: too many tests are better than too few.
-        let possible = self.outcomes | suite.status.own.possible_outcomes(name, self.key.variant);
+        let possible = self.outcomes | suite.status.base.possible_outcomes(name, self.key.variant);
         let options = &tree.run.options;
         let may_be_selected = match reason {
             SkipReason::Slow => options.select.slow() == Filter::Run && tree.is_slow(possible),
@@ -526,9 +526,9 @@ impl<'a> Instance<'a> {
                 }
             }
         }
-        let status = &suite.status.own;
+        let status = &suite.status.base;
         let doubt = match status.uncertain_rule(name, self.key.variant) {
-            _ if self.upstream.is_some() => suite.doubt.clone(),
+            _ if self.upstream.is_some() => suite.unreliable_reason.clone(),
             Some((rule, unknown)) => Some(format!(
                 "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
                 rule.rule,
@@ -536,7 +536,7 @@ impl<'a> Instance<'a> {
                 status.path.display(),
                 rule.line
             )),
-            None => suite.doubt.clone(),
+            None => suite.unreliable_reason.clone(),
         };
         Expectation {
             outcomes,

@@ -44,7 +44,7 @@ impl Layout {
             Self::Plain => false,
             Self::V8 => {
                 keys::<V8Options>().iter().any(|other| other == key)
-                    && !V8Options::FOR_OWN_SUITES.contains(&key)
+                    && !V8Options::FOR_V8_SUITES.contains(&key)
             }
             Self::Node => NodeOptions::FOR_ALL_SUITES.contains(&key),
         }

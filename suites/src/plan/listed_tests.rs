@@ -83,7 +83,7 @@ impl Products {
     /// Returns whether the `index`th `--expectations` file is a plain list in Flotilla's format.
     pub fn is_plain_list(&self, index: usize) -> bool {
         self.first()
-            .given
+            .expectation_files
             .get(index)
             .is_some_and(|file| file.plain && !file.is_imported)
     }
@@ -96,14 +96,17 @@ impl Products {
         tests: &BTreeSet<String>,
     ) -> BTreeMap<String, ListedTest> {
         let tree = self.first();
-        let file = index.and_then(|index| tree.given.get(index));
+        let file = index.and_then(|index| tree.expectation_files.get(index));
         let mut found = BTreeMap::new();
         if tests.is_empty() {
             return found;
         }
         for suite in &tree.suites {
             let layer = file.map(|file| Layer::new(file, &suite.name));
-            let imported = tree.given.iter().filter(|file| file.is_imported);
+            let imported = tree
+                .expectation_files
+                .iter()
+                .filter(|file| file.is_imported);
             let imported: Vec<Layer> = imported.map(|file| Layer::new(file, &suite.name)).collect();
             for test in tree.tests().filter(|test| test.suite.name == suite.name) {
                 let path = test.full_name();
@@ -111,10 +114,10 @@ impl Products {
                 if !tests.contains(&key) {
                     continue;
                 }
-                let has_module_sibling = suite.file(test.key).has_module_sibling;
+                let shares_name = suite.file(test.key).shares_name;
                 let name = match (written(&path), test.subject().file) {
                     // In quotes, an extension would be part of the name.
-                    (Cow::Borrowed(_), Some(file)) if has_module_sibling => {
+                    (Cow::Borrowed(_), Some(file)) if shares_name => {
                         format!("{}/{file}", suite.name)
                     }
                     (name, _) => name.into_owned(),
@@ -130,7 +133,7 @@ impl Products {
                 let of_subtests = of_subtests.iter().filter(|entry| !entry.is_pattern());
                 let entries = entries
                     .into_iter()
-                    .map(|entry| ListedEntry::new(entry, &parts, has_module_sibling))
+                    .map(|entry| ListedEntry::new(entry, &parts, shares_name))
                     .collect();
                 let has_test = |layer: &Layer| layer.entries_of(test.subject()).next().is_some();
                 found.insert(
@@ -150,13 +153,13 @@ impl Products {
 }
 
 impl ListedEntry {
-    fn new(entry: &Entry, of_test: &BTreeSet<TestPart>, has_module_sibling: bool) -> Self {
+    fn new(entry: &Entry, of_test: &BTreeSet<TestPart>, shares_name: bool) -> Self {
         let covers = |part: &&TestPart| entry.covers(&part.variant, part.strict);
         Self {
             line: entry.line,
             text: entry.text.clone(),
             parts: of_test.iter().filter(covers).cloned().collect(),
-            names_test: !entry.is_pattern() && (!has_module_sibling || entry.extension().is_some()),
+            names_test: !entry.is_pattern() && (!shares_name || entry.extension().is_some()),
             names_variant: entry.variant_name.is_some(),
             skips: entry.outcomes.has(Outcomes::SKIP),
             decides: entry.outcomes.has(Outcomes::DECIDING),

@@ -135,7 +135,7 @@ impl Narrowing {
 
     /// Returns whether any test in a suite may remain. If not, records the suite as dropped, and it
     /// need not be opened.
-    pub fn keeps_suite(&mut self, suite: &str) -> bool {
+    pub fn keep_or_drop_suite(&mut self, suite: &str) -> bool {
         let is_whole = |one: &Exclusion| {
             one.variation.is_none()
                 && one.selector.suite == suite
@@ -342,7 +342,7 @@ impl Tree {
         let selectors = || self.selectors.iter().enumerate();
         // Several selectors may come from the same argument, and one match is enough. A selector
         // for a suite that was not opened is assumed to match.
-        let mut known: HashSet<&str> = selectors()
+        let mut accounted_for: HashSet<&str> = selectors()
             .filter(|(i, selector)| {
                 let is_refused =
                     !self.gaps.refused.is_empty() && self.suite(&selector.suite).is_none();
@@ -355,7 +355,7 @@ impl Tree {
         let mut names = SuiteNames::new(self);
         let typed = selectors().filter(|(_, selector)| selector.is_typed());
         typed
-            .filter(|(_, selector)| known.insert(&selector.text))
+            .filter(|(_, selector)| accounted_for.insert(&selector.text))
             .map(|(_, selector)| names.unmatched(selector))
             .collect()
     }

@@ -24,7 +24,7 @@ use crate::kind::{
 use crate::kit::error::OpenError;
 use crate::kit::option_groups::SuiteOptions;
 use crate::kit::options::Options;
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 
 impl Tree {
     /// Opens a tree: reads its build configuration, its tables and the selected suites' status
@@ -44,7 +44,7 @@ impl Tree {
             notes.not_understood = v8.not_understood()?;
         }
         // Anything not understood so far may affect any suite.
-        let doubt = doubt_from(&notes.not_understood);
+        let unreliable_reason = first_problem(&notes.not_understood);
 
         // Suites are selected and filtered by name only. Opening a suite may run a program to list
         // its tests, so suites whose tests are all excluded are never opened.
@@ -57,9 +57,9 @@ impl Tree {
             name_part,
         } = context.select(&mut notes.warnings)?;
         notes.add_unsupported(unsupported, &run);
-        let mut narrowing = Narrowing::new(&run, exclusions, &context.known)?;
-        chosen.retain(|suite| narrowing.keeps_suite(&suite.name));
-        let mut of_tests = Vec::new();
+        let mut narrowing = Narrowing::new(&run, exclusions, &context.known_suites)?;
+        chosen.retain(|suite| narrowing.keep_or_drop_suite(&suite.name));
+        let mut declared_variants = Vec::new();
         let mut with_declared_variants = Vec::new();
         for suite in &mut chosen {
             // If the user specifies variants, list all tests, because a variant may occur only in
@@ -68,22 +68,22 @@ impl Tree {
                 Some(_) => NameFilter::default(),
                 None => NameFilter::new(selectors_of(&selectors, &suite.name)),
             };
-            let own = suite.open.named_variants(&filter)?;
-            if !own.is_empty() {
+            let declared = suite.open.named_variants(&filter)?;
+            if !declared.is_empty() {
                 with_declared_variants.push(suite.name.clone());
             }
-            of_tests.extend(own);
+            declared_variants.extend(declared);
         }
-        let selected = selected_variants(&run, &of_tests)?;
+        let selected = selected_variants(&run, &declared_variants)?;
         if chosen.is_empty() {
             return Err(narrowing.no_suite_left(&run.options, &names(&selected)));
         }
 
         // Expectations are evaluated for each variant while they are read, so all variants of the
         // run must be known by now.
-        let variants = with_suite_variants(&selected, &chosen, &of_tests, &run)?;
+        let variants = with_suite_variants(&selected, &chosen, &declared_variants, &run)?;
         let mut all_variants = run.variants.names();
-        all_variants.extend(of_tests.iter().map(String::as_str));
+        all_variants.extend(declared_variants.iter().map(String::as_str));
         let reading = Reading {
             variables: &run.build.variables,
             all_variants: &all_variants,
@@ -92,16 +92,18 @@ impl Tree {
             syntax: run.rules.syntax,
             keywords: run.keywords.as_deref(),
         };
-        let given = expectations(&context, reading)?;
+        let expectation_files = expectations(&context, reading)?;
         let SelectionContext {
-            directories, known, ..
+            directories,
+            known_suites,
+            ..
         } = context;
         let opener = Opener {
             run: &run,
             reading,
             selectors: &selectors,
-            given: &given,
-            doubt,
+            expectation_files: &expectation_files,
+            unreliable_reason,
         };
         let mut opened = Vec::new();
         for candidate in chosen {
@@ -129,10 +131,10 @@ impl Tree {
         let are_suites_whole = selectors
             .iter()
             .all(|selector| selector.pattern == Pattern::All);
-        for file in &given {
+        for file in &expectation_files {
             warnings.extend(file_warnings(file, &suites, &directories, &all_variants));
             if are_suites_whole {
-                warnings.extend(other_suites(file, &suites, &known));
+                warnings.extend(other_suites(file, &suites, &known_suites));
             }
         }
         for suite in &suites {
@@ -151,7 +153,7 @@ impl Tree {
                     "the suite {name} runs only in the variant default, which is not selected"
                 ));
             }
-            not_understood.extend_from_slice(&suite.status.own.not_understood);
+            not_understood.extend_from_slice(&suite.status.base.not_understood);
         }
         gaps.not_understood = not_understood.len();
         warnings.extend(not_understood);
@@ -160,12 +162,12 @@ impl Tree {
             run,
             product: None,
             variants,
-            selected_variants: selected.len(),
+            selected_variant_count: selected.len(),
             name_part,
             selectors,
             narrowing,
             suites,
-            given,
+            expectation_files,
             directories,
             gaps,
             warnings,
@@ -210,10 +212,10 @@ struct Opener<'a> {
     run: &'a RunFacts,
     reading: Reading<'a>,
     selectors: &'a [Selector],
-    /// The files given with `--expectations`.
-    given: &'a [Arc<EntryFile>],
+    /// The files given with `--expectations` and `--skip-list`.
+    expectation_files: &'a [Arc<EntryFile>],
     /// Why the results of all suites may be unreliable, if so.
-    doubt: Option<String>,
+    unreliable_reason: Option<String>,
 }
 
 impl Opener<'_> {
@@ -229,13 +231,13 @@ impl Opener<'_> {
         }: Candidate<'_>,
         notes: &mut Notes,
     ) -> Result<Option<PendingSuite>, OpenError> {
-        let own = || selectors_of(self.selectors, &name);
+        let suite_selectors = || selectors_of(self.selectors, &name);
         let opened = open.open(&OpenContext {
             name: &name,
-            dir: Place::new(self.run.root(), &dir),
+            dir: ArgDir::new(self.run.root(), &dir),
             reading: self.reading,
-            by_group: own().all(|(_, selector)| selector.origin != Origin::Named),
-            is_whole: own().any(|(_, selector)| selector.pattern == Pattern::All),
+            by_group: suite_selectors().all(|(_, selector)| selector.origin != Origin::Named),
+            is_whole: suite_selectors().any(|(_, selector)| selector.pattern == Pattern::All),
             forced_variant: forced_variant.and_then(|forced_variant| {
                 self.reading
                     .selected
@@ -255,18 +257,18 @@ impl Opener<'_> {
             .more
             .into_iter()
             .map(Arc::new)
-            .chain(self.given.iter().cloned());
+            .chain(self.expectation_files.iter().cloned());
         let layers = files.map(|file| Layer::new(&file, &name)).collect();
         let suite = Suite {
             status: Expectations {
-                own: opened.status,
+                base: opened.status,
                 layers,
             },
-            filter: NameFilter::new(own()),
+            filter: NameFilter::new(suite_selectors()),
             info: kind.info(),
             kind,
             name,
-            doubt: self.doubt.clone(),
+            unreliable_reason: self.unreliable_reason.clone(),
             upstream_suite: None,
         };
         Ok(Some(PendingSuite {
@@ -305,10 +307,13 @@ fn resolve_unknown_code(
     let to_query = opened.iter().filter(|open| open.unknown.is_some());
     let to_query: Vec<&Suite> = to_query.map(|open| &open.suite).collect();
     let mut upstream_suites = querier.query(&to_query).into_iter();
-    let mut doubted: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut cast_doubt = |suite: &mut Suite, doubt: String| {
-        suite.doubt = doubt_from(std::slice::from_ref(&doubt));
-        doubted.entry(doubt).or_default().push(suite.name.clone());
+    let mut suites_by_problem: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut mark_unreliable = |suite: &mut Suite, problem: String| {
+        suite.unreliable_reason = first_problem(std::slice::from_ref(&problem));
+        suites_by_problem
+            .entry(problem)
+            .or_default()
+            .push(suite.name.clone());
     };
     let mut suites = Vec::new();
     for PendingSuite {
@@ -330,10 +335,10 @@ fn resolve_unknown_code(
                     not_understood.clear();
                 }
                 (Err(QueryError::NotQueried(why)), None) => {
-                    let doubt = format!(
+                    let problem = format!(
                         "{path} matches no known version, and was not queried for its tests: {why}"
                     );
-                    cast_doubt(&mut suite, doubt);
+                    mark_unreliable(&mut suite, problem);
                 }
                 (Err(QueryError::NotQueried(why)), Some(unreadable)) => {
                     rejection = Some(format!(
@@ -349,18 +354,18 @@ fn resolve_unknown_code(
             }
         }
         if let Some(code) = unknown_judging {
-            let doubt = format!(
+            let problem = format!(
                 "{code} matches no known version, so output is judged as in the known versions"
             );
-            cast_doubt(&mut suite, doubt);
+            mark_unreliable(&mut suite, problem);
         }
-        suite.doubt = doubt_from(&not_understood).or(suite.doubt);
+        suite.unreliable_reason = first_problem(&not_understood).or(suite.unreliable_reason);
         notes.not_understood.extend(not_understood);
         suites.push(suite);
     }
-    for (doubt, names) in doubted {
+    for (problem, names) in suites_by_problem {
         notes.not_understood.push(format!(
-            "{doubt}\n    these suites may differ from those of the upstream runner: {}",
+            "{problem}\n    these suites may differ from those of the upstream runner: {}",
             names.join(" ")
         ));
     }
@@ -380,7 +385,7 @@ fn nothing_opened(gaps: Gaps) -> OpenError {
 
 /// Returns the first problem as one sentence, to attach to each test whose result it makes
 /// unreliable.
-fn doubt_from(problems: &[String]) -> Option<String> {
+fn first_problem(problems: &[String]) -> Option<String> {
     problems
         .first()?
         .lines()
@@ -388,18 +393,21 @@ fn doubt_from(problems: &[String]) -> Option<String> {
         .map(|line| format!("{line}."))
 }
 
-/// Returns the tree's selected variants, in the order they run. `of_tests` are the variants that
-/// tests declare.
+/// Returns the tree's selected variants, in the order they run. `declared_variants` are those
+/// that tests declare.
 ///
 /// # Errors
 /// Fails on an unknown variant.
-fn selected_variants(run: &RunFacts, of_tests: &[String]) -> Result<Vec<Variant>, OpenError> {
+fn selected_variants(
+    run: &RunFacts,
+    declared_variants: &[String],
+) -> Result<Vec<Variant>, OpenError> {
     let list = if run.build.runs_default_only {
         Some(DEFAULT)
     } else {
         run.options.select.variants.as_deref()
     };
-    run.variants.select(list, of_tests)
+    run.variants.select(list, declared_variants)
 }
 
 /// Returns the selected variants, followed by those that only some suites or tests run in.
@@ -409,7 +417,7 @@ fn selected_variants(run: &RunFacts, of_tests: &[String]) -> Result<Vec<Variant>
 fn with_suite_variants(
     selected: &[Variant],
     suites: &[Candidate<'_>],
-    of_tests: &[String],
+    declared_variants: &[String],
     run: &RunFacts,
 ) -> Result<Vec<Variant>, OpenError> {
     let list = run.options.select.variants.as_deref().unwrap_or(EXHAUSTIVE);
@@ -419,11 +427,11 @@ fn with_suite_variants(
         list.split(',')
             .any(|wanted| [name.as_str(), EXHAUSTIVE].contains(&wanted.trim()))
     };
-    let forced_variant = suites
+    let forced_variants = suites
         .iter()
         .filter_map(|suite| suite.forced_variant.as_ref());
     let mut variants = selected.to_vec();
-    for name in forced_variant.chain(of_tests.iter().filter(is_wanted)) {
+    for name in forced_variants.chain(declared_variants.iter().filter(is_wanted)) {
         let known = run
             .variants
             .all
@@ -431,7 +439,7 @@ fn with_suite_variants(
             .find(|variant| variant.name == *name);
         let variant = match known {
             Some(known) => known.clone(),
-            None if of_tests.contains(name) => Variant {
+            None if declared_variants.contains(name) => Variant {
                 name: name.clone(),
                 flags: Vec::new(),
             },

@@ -61,15 +61,15 @@ impl PathResolver<'_> {
 
     /// Returns the files or directories that a path can refer to, most likely first.
     fn candidates(&self, text: &str) -> impl Iterator<Item = PathBuf> {
-        let seen_from = [Some(self.test_root), self.here, Some(self.root)];
-        let mut places: Vec<PathBuf> = seen_from
+        let bases = [Some(self.test_root), self.here, Some(self.root)];
+        let mut paths: Vec<PathBuf> = bases
             .into_iter()
             .flatten()
-            .map(|place| normalize(&place.join(text)))
+            .map(|base| normalize(&base.join(text)))
             .collect();
         // The path may lead through symbolic links.
-        places.extend(self.here.and_then(|here| here.join(text).real_path().ok()));
-        places.into_iter()
+        paths.extend(self.here.and_then(|here| here.join(text).real_path().ok()));
+        paths.into_iter()
     }
 
     /// Returns a path relative to the test root, if it is inside the test root.

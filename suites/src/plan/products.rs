@@ -75,7 +75,7 @@ pub struct Products {
     gaps: Gaps,
     repeats: Repeats,
     /// The seed of a random order.
-    shuffle: Option<u32>,
+    shuffle_seed: Option<u32>,
 }
 
 impl Products {
@@ -115,7 +115,7 @@ impl Products {
             trees,
             gaps,
             repeats,
-            shuffle: None,
+            shuffle_seed: None,
         })
     }
 
@@ -123,14 +123,14 @@ impl Products {
     #[must_use]
     pub fn shuffled(self, seed: u32) -> Self {
         Self {
-            shuffle: Some(seed),
+            shuffle_seed: Some(seed),
             ..self
         }
     }
 
     /// Returns the seed of the random order, if there is one.
-    pub fn shuffle(&self) -> Option<u32> {
-        self.shuffle
+    pub fn shuffle_seed(&self) -> Option<u32> {
+        self.shuffle_seed
     }
 
     /// Returns how many times each test runs.
@@ -505,8 +505,8 @@ impl Products {
     /// round.
     fn build_case(&self, id: CaseId, names_round: bool) -> Result<TestCase, Box<Unrunnable>> {
         let (tree, round, local_id) = self.parts(id);
-        let first = tree.run.options.random_seed;
-        let seed = self.repeats.seed(first, round);
+        let run_seed = tree.run.options.random_seed;
+        let seed = self.repeats.seed(run_seed, round);
         let mut made = tree.case(local_id);
         let name = match &mut made {
             Ok(case) => &mut case.name,
@@ -516,10 +516,10 @@ impl Products {
         if names_round {
             add_to_detail(name, self.repeats.label(round, seed).as_deref());
         }
-        if seed != first
+        if seed != run_seed
             && let Ok(case) = &mut made
         {
-            reseed(case, first, seed);
+            reseed(case, run_seed, seed);
         }
         made
     }
@@ -582,7 +582,7 @@ fn skipped_test(instance: Instance<'_>) -> Option<SkippedTest> {
 
 impl Cases for Products {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        match self.shuffle {
+        match self.shuffle_seed {
             Some(seed) => Box::new(shuffled(self.in_order(), seed, |entry| {
                 self.parts(entry.id).1
             })),
@@ -640,9 +640,9 @@ fn labels(trees: &[Tree]) -> Vec<String> {
         .iter()
         .map(|tree| tree.description().product())
         .collect();
-    let is_alike = |label: &String| plain.iter().filter(|other| *other == label).count() > 1;
+    let is_ambiguous = |label: &String| plain.iter().filter(|other| *other == label).count() > 1;
     let label = |(label, tree): (&String, &Tree)| match tree.run.relative_build_dir() {
-        place if is_alike(label) && !place.is_empty() => format!("{label} {place}"),
+        dir if is_ambiguous(label) && !dir.is_empty() => format!("{label} {dir}"),
         _ => label.clone(),
     };
     plain.iter().zip(trees).map(label).collect()

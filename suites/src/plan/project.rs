@@ -96,8 +96,9 @@ impl Project {
     fn add_named_suite(&mut self, name: &str, option: &'static str) -> Result<(), OpenError> {
         let dir = self.run.test_root.join(name);
         let shown = self.run.relative(&dir);
-        let own_suites = self.checkout.loader();
-        let is_own = dir.is_dir() && own_suites.is_some_and(|own| own.recognizes(&dir, name));
+        let checkout_loader = self.checkout.loader();
+        let is_checkout_suite =
+            dir.is_dir() && checkout_loader.is_some_and(|loader| loader.recognizes(&dir, name));
         let clash = |other: String| OpenError::SameName {
             name: name.to_owned(),
             option,
@@ -112,10 +113,10 @@ impl Project {
         if custom::is_suite(&dir, name) && !may_hide {
             return Err(clash(shown.join(custom::FILE).display().to_string()));
         }
-        if is_own && option == GTEST && !may_hide {
+        if is_checkout_suite && option == GTEST && !may_hide {
             return Err(clash(shown.display().to_string()));
         }
-        if is_own && option != GTEST {
+        if is_checkout_suite && option != GTEST {
             let line = format!("{option} replaces the suite in {}", shown.display());
             self.warnings.push(line);
         }

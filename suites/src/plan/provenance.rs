@@ -202,7 +202,9 @@ impl Explainer<'_> {
         let by_rules = instance.expectation(None).reason;
         InstanceProvenance {
             variation: instance.name().variation(),
-            expected: expectation.map(Expectation::words).unwrap_or_default(),
+            expected: expectation
+                .map(Expectation::outcome_names)
+                .unwrap_or_default(),
             expected_because: expectation.and_then(|actual| match &actual.reason {
                 Some(reason) if actual.reason != by_rules => Some(reason.clone()),
                 _ => actual.doubt.clone(),
@@ -237,8 +239,8 @@ impl Explainer<'_> {
         let Test {
             tree, suite, name, ..
         } = self.0;
-        let own = &suite.status.own;
-        let sources = own
+        let status_file = &suite.status.base;
+        let sources = status_file
             .matching(name, instance.key.variant)
             .flat_map(|rule| &rule.sources);
         let of_source = |source: &SourceRule| {
@@ -249,16 +251,16 @@ impl Explainer<'_> {
             let text = tree
                 .run
                 .root()
-                .read(own.path_of(source))
+                .read(status_file.path_of(source))
                 .unwrap_or_default();
             MatchedRule {
-                rule: rule(&source.rule, &conditions).at(own.path_of(source), source.line),
+                rule: rule(&source.rule, &conditions).at(status_file.path_of(source), source.line),
                 says: rule_terms(source.outcomes, &source.flags),
                 comment: comment_above(&String::from_utf8_lossy(&text), source.line),
             }
         };
         let mut rules: Vec<_> = sources
-            .filter_map(|at| own.sources.get(*at))
+            .filter_map(|at| status_file.sources.get(*at))
             .map(of_source)
             .collect();
         rules.sort_by_key(|matched| matched.rule.line);
@@ -310,7 +312,7 @@ impl Explainer<'_> {
     ) -> Vec<GivenFlags> {
         let tree = self.0.tree;
         let root = tree.run.root();
-        let own = self
+        let kind_flags = self
             .0
             .with_source(|source| source.kind_flags())
             .unwrap_or_default();
@@ -331,11 +333,11 @@ impl Explainer<'_> {
         };
         let source = self.source().unwrap_or_default();
         add(
-            &own.from_source,
+            &kind_flags.from_source,
             &|flag| match Cause::new("the test").found_in(root, Path::new(&source), "Flags:", flag)
             {
                 Cause { line: None, .. } => {
-                    Cause::new("the suite").found_in(root, &own.suite_file, "", flag)
+                    Cause::new("the suite").found_in(root, &kind_flags.suite_file, "", flag)
                 }
                 cause => cause,
             },
@@ -351,7 +353,7 @@ impl Explainer<'_> {
             variant,
         );
         add(&instance.variant_flags(), &|_| defined.clone());
-        add(&own.build, &|_| Cause::new("the build's mode"));
+        add(&kind_flags.build, &|_| Cause::new("the build's mode"));
         add(&tree.run.build.extra_flags, &|flag| {
             let is_given = tree
                 .run
@@ -393,8 +395,8 @@ impl Explainer<'_> {
     fn why_not_in(&self, variant: &str) -> Cause {
         let tree = self.0.tree;
         if !self.0.may_run_in(variant) {
-            let words = Outcomes::NO_VARIANTS | Outcomes::FAST_VARIANTS;
-            return match self.0.whole().rule_with(words) {
+            let modifiers = Outcomes::NO_VARIANTS | Outcomes::FAST_VARIANTS;
+            return match self.0.whole().rule_with(modifiers) {
                 Some(by) => Cause::new(format!("rule '{}' says {}", by.rule, by.outcomes))
                     .at(by.file, by.line),
                 None => Cause::new(LackedVariants::BY_SUITE),
@@ -403,7 +405,7 @@ impl Explainer<'_> {
         let is_selected = tree
             .variants
             .iter()
-            .take(tree.selected_variants)
+            .take(tree.selected_variant_count)
             .any(|one| one.name == variant);
         let asked = tree
             .run

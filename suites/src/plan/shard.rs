@@ -22,7 +22,7 @@ impl Instance<'_> {
         let deal = match tree.run.rules.sharding {
             Sharding::Hash => return has_hash(shard, &self.id_up_to_variant()),
             Sharding::Tests => deal_tests,
-            Sharding::Subtests => deal_instances_by_suite,
+            Sharding::Instances => deal_instances_by_suite,
             Sharding::Files => deal_instances_by_file,
         };
         tree.shard_members
@@ -82,10 +82,10 @@ fn has_hash(shard: Shard, id: &str) -> bool {
 
 /// Returns a shard's share of the items when they are distributed round-robin.
 fn deal<T>(shard: Shard, items: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
-    let own = (0..)
+    let share = (0..)
         .zip(items)
         .filter(move |(position, _)| shard.has_position(*position));
-    own.map(|(_, item)| item)
+    share.map(|(_, item)| item)
 }
 
 /// Distributes whole tests. A test takes up a position even if all of its instances are skipped.
@@ -100,7 +100,7 @@ fn deal_tests(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
 fn deal_instances_by_suite(tree: &Tree, shard: Shard) -> HashSet<CaseId> {
     // These runners move slow tests to the front only after sharding, so use the discovery order.
     let mut rows: Vec<_> = tree.test_files().iter().collect();
-    rows.sort_by_key(|(_, row)| (row.suite, row.found()));
+    rows.sort_by_key(|(_, row)| (row.suite, row.discovery_order()));
     let mut members = HashSet::new();
     for suite in rows.chunk_by(|(_, one), (_, next)| one.suite == next.suite) {
         let instances = suite

@@ -161,13 +161,14 @@ impl<'a> Test<'a> {
     /// Returns the variants that the test runs in, as indices into those of the run.
     pub fn variants(self) -> impl Iterator<Item = usize> {
         let forced_variant = self.suite.info.variants.forced_variant;
-        let own = self.suite.kind.variants_of(self.key);
+        let declared = self.suite.kind.variants_of(self.key);
         (0..self.tree.variants.len()).filter(move |&index| {
             let name = self.tree.variants[index].name.as_str();
-            if let Some(own) = &own {
-                return own.contains(&name);
+            if let Some(declared) = &declared {
+                return declared.contains(&name);
             }
-            let is_wanted = index < self.tree.selected_variants || forced_variant == Some(index);
+            let is_wanted =
+                index < self.tree.selected_variant_count || forced_variant == Some(index);
             is_wanted && self.may_run_in(name)
         })
     }
@@ -213,11 +214,11 @@ impl<'a> Test<'a> {
     /// Returns the instances that pass `--exclude`, `--filter` and `--one-mode`, including skipped
     /// ones, in start order.
     pub fn instances(self, history: HistoryUse) -> Vec<Instance<'a>> {
-        let mut instances = self.read_instances();
+        let mut instances = self.native_instances();
         if let Some(upstream_instances) = self.suite.upstream_instances(self.name, self.key) {
             // The upstream runner does not list what its status file skips. Keep those instances,
             // so that they can be counted as skipped or run anyway.
-            let status = &self.suite.status.own;
+            let status = &self.suite.status.base;
             let is_all_skipped =
                 upstream_instances.is_empty() && status.outcomes(self.name).has(Outcomes::SKIP);
             let is_skipped = |variant| {
@@ -243,7 +244,7 @@ impl<'a> Test<'a> {
     }
 
     /// Returns the instances according to our native listing of the tree.
-    fn read_instances(self) -> Vec<Instance<'a>> {
+    fn native_instances(self) -> Vec<Instance<'a>> {
         let Some(strictness) = self.running_strictness() else {
             return Vec::new();
         };
@@ -297,10 +298,10 @@ impl<'a> Test<'a> {
                 .into_iter()
                 .partition(|instance| instance.skip_reason().is_none());
             self.note_skipped(&skipped);
-            let own = runnable
+            let in_shard = runnable
                 .into_iter()
                 .filter(|instance| instance.is_in_shard());
-            return own.map(Instance::entry).collect();
+            return in_shard.map(Instance::entry).collect();
         };
         // The test is skipped as a whole. If `--filter` also excludes it, the user did not ask for
         // it, so it is not counted as skipped.
@@ -348,8 +349,8 @@ impl Cache {
     pub fn get(&self, index: u32, read: impl FnOnce() -> PrepareResult) -> Arc<PrepareResult> {
         let slot = index as usize % Self::SLOTS;
 
-        if let Some((have, found)) = &lock(&self.0)[slot]
-            && *have == index
+        if let Some((cached_index, found)) = &lock(&self.0)[slot]
+            && *cached_index == index
         {
             return Arc::clone(found);
         }

@@ -29,7 +29,7 @@ pub struct TestRow {
 
 impl TestRow {
     /// Returns a sort key that restores the order in which a suite's tests were found.
-    pub fn found(&self) -> u32 {
+    pub fn discovery_order(&self) -> u32 {
         self.name_start
     }
 }
@@ -85,11 +85,11 @@ impl TestFiles {
             StartOrder::First(outcomes) => {
                 test_files
                     .list
-                    .sort_by_key(|test_file| !test_file.outcomes.has(outcomes));
+                    .sort_by_key(|row| !row.outcomes.has(outcomes));
             }
-            StartOrder::HeavyThenSlow => test_files.list.sort_by_key(|test_file| {
-                let heavy = test_file.outcomes.has(Outcomes::HEAVY);
-                (!heavy, heavy || !test_file.outcomes.has(Outcomes::SLOW))
+            StartOrder::HeavyThenSlow => test_files.list.sort_by_key(|row| {
+                let heavy = row.outcomes.has(Outcomes::HEAVY);
+                (!heavy, heavy || !row.outcomes.has(Outcomes::SLOW))
             }),
         }
         test_files
@@ -188,10 +188,10 @@ impl TestFiles {
     }
 
     /// Returns a test's name within its suite.
-    pub fn name(&self, test_file: &TestRow) -> &str {
-        let start = test_file.name_start as usize;
+    pub fn name(&self, row: &TestRow) -> &str {
+        let start = row.name_start as usize;
         self.names
-            .get(start..start + test_file.name_len as usize)
+            .get(start..start + row.name_len as usize)
             .unwrap_or_default()
     }
 

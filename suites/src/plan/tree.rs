@@ -36,7 +36,7 @@ pub struct Tree {
     /// run in.
     pub(super) variants: Vec<Variant>,
     /// The number of selected variants in [`Self::variants`].
-    pub(super) selected_variants: usize,
+    pub(super) selected_variant_count: usize,
     pub(super) selectors: Vec<Selector>,
     /// The single TESTS argument, if it is used as a substring of test names.
     pub(super) name_part: Option<String>,
@@ -44,7 +44,7 @@ pub struct Tree {
     pub(super) narrowing: Narrowing,
     pub(super) suites: Vec<Suite>,
     /// The files given with `--expectations` and `--skip-list`.
-    pub(super) given: Vec<Arc<EntryFile>>,
+    pub(super) expectation_files: Vec<Arc<EntryFile>>,
     /// All directories that may be suites.
     pub(super) directories: BTreeSet<String>,
     pub(super) gaps: Gaps,
@@ -118,22 +118,22 @@ impl Tree {
     pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
         // Prefetch for warm runs too: their tests are so short that parsing the frontmatter again
         // on each thread would be a large part of the run.
-        if self.run.options.lists || self.run.options.warm.is_some() {
+        if self.run.options.list_only || self.run.options.warm.is_some() {
             self.read_ahead();
         }
         self.tests().flat_map(Test::listed).map(Instance::listed)
     }
 
     /// Prefetches test sources to speed up a listing of all tests. The sources are assumed not to
-    /// change afterwards, so no test should run after this.
+    /// change afterwards: a test that runs later still uses the prefetched frontmatter.
     pub fn read_ahead(&self) {
         for suite in self
             .suites
             .iter()
             .filter(|suite| suite.info.instances_depend_on_source)
         {
-            let own = self.tests().filter(|test| test.suite.name == suite.name);
-            let names: Vec<&str> = own.map(|test| test.name).collect();
+            let tests = self.tests().filter(|test| test.suite.name == suite.name);
+            let names: Vec<&str> = tests.map(|test| test.name).collect();
             suite.kind.read_ahead(&names);
         }
     }
@@ -336,9 +336,9 @@ pub struct Suite {
     pub info: SuiteInfo,
     /// The suite as its kind implements it.
     pub kind: Box<dyn SuiteKind>,
-    /// Why all of the suite's results may be unreliable: a table in the suite or the tree was not
-    /// understood.
-    pub doubt: Option<String>,
+    /// Why all of the suite's results may be unreliable: a table or code in the suite or the tree
+    /// was not understood.
+    pub unreliable_reason: Option<String>,
     /// The upstream runner's listing of the suite, if it was queried.
     pub(super) upstream_suite: Option<UpstreamSuite>,
 }
@@ -373,14 +373,15 @@ impl Suite {
 
     /// Returns the outcomes that apply to a test in every variant and mode.
     pub fn outcomes(&self, name: &str, key: TestKey) -> Outcomes {
-        let mut own = self.status.own.outcomes(name);
+        let mut from_status = self.status.base.outcomes(name);
         if self
             .upstream_instances(name, key)
             .is_some_and(|it| !it.is_empty())
         {
-            own.remove(Outcomes::SKIP);
+            from_status.remove(Outcomes::SKIP);
         }
-        self.status.outcomes_over(self.subject(name, key), own)
+        self.status
+            .outcomes_over(self.subject(name, key), from_status)
     }
 
     /// Returns a test's source.

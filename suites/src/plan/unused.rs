@@ -19,15 +19,18 @@ impl Tree {
     /// selected suites' status files and the layers above them.
     pub fn unused_rules(&self) -> Vec<String> {
         let mut unused = Vec::new();
-        let mut files: Vec<&Arc<EntryFile>> = self.given.iter().collect();
+        let mut files: Vec<&Arc<EntryFile>> = self.expectation_files.iter().collect();
         for suite in &self.suites {
             let mut names = suite.all_names();
             names.sort_unstable();
-            add_unused_rules(&suite.status.own, &names, &mut unused);
+            add_unused_rules(&suite.status.base, &names, &mut unused);
             let of_layers = suite.status.layers.iter().map(|layer| &layer.file);
-            files.extend(
-                of_layers.filter(|file| !self.given.iter().any(|other| Arc::ptr_eq(other, file))),
-            );
+            files.extend(of_layers.filter(|file| {
+                !self
+                    .expectation_files
+                    .iter()
+                    .any(|other| Arc::ptr_eq(other, file))
+            }));
         }
         for file in files {
             unused.extend_from_slice(&file.warnings);
@@ -55,8 +58,8 @@ pub fn file_warnings(
             && !variants.contains(&name.as_str())
         {
             let near = hint(nearest(name, variants.iter().copied()));
-            let place = format!("{}:{}", file.path.display(), entry.line);
-            warnings.push(format!("{place}: unknown variant '{name}'{near}"));
+            let location = format!("{}:{}", file.path.display(), entry.line);
+            warnings.push(format!("{location}: unknown variant '{name}'{near}"));
             break;
         }
     }

@@ -52,8 +52,8 @@ pub enum QueryError {
 impl UpstreamSuite {
     /// Returns the instances of a test. Empty if the runner would not run it.
     pub fn of(&self, name: &str, is_module_sibling: bool) -> &[UpstreamInstance] {
-        self.tests.get(name).map_or(&[], |module_siblings| {
-            &module_siblings[usize::from(is_module_sibling)]
+        self.tests.get(name).map_or(&[], |instance_lists| {
+            &instance_lists[usize::from(is_module_sibling)]
         })
     }
 
@@ -98,8 +98,8 @@ impl UpstreamSuite {
             }
             let keys = native.get(name).map_or(&[][..], Vec::as_slice);
             let is_module_sibling = keys.iter().any(|key| is_sibling_of(suite, *key, &upstream));
-            let module_siblings = upstream_suite.tests.entry(name.to_owned()).or_default();
-            let instances = &mut module_siblings[usize::from(is_module_sibling)];
+            let instance_lists = upstream_suite.tests.entry(name.to_owned()).or_default();
+            let instances = &mut instance_lists[usize::from(is_module_sibling)];
             let key = InstanceKey::new(variant, upstream.strict, upstream.reverse);
             match instances.iter().find(|instance| instance.key == key) {
                 None => instances.push(UpstreamInstance { key, upstream }),
@@ -135,7 +135,7 @@ fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], upstream: &UpstreamTest) 
             .as_ref()
             .is_some_and(|file| file.with_extension(extension).is_file())
     };
-    let has_module_siblings = keys.iter().any(|key| suite.file(*key).has_module_sibling);
+    let has_module_siblings = keys.iter().any(|key| suite.file(*key).shares_name);
     suite.info.is_listed_twice
         || !has_module_siblings && (keys.len() > 1 || has("js") && has("mjs"))
 }

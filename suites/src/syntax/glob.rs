@@ -23,7 +23,7 @@ impl GlobPart {
         match self {
             Self::Any => false,
             Self::One => true,
-            Self::Char(own) => *own == c,
+            Self::Char(literal) => *literal == c,
             Self::Set { negated, ranges } => {
                 ranges.iter().any(|(from, to)| (*from..=*to).contains(&c)) != *negated
             }
@@ -77,7 +77,7 @@ impl Glob {
                     retry = Some((part, rest.clone()));
                     continue;
                 }
-                (Some(own), Some(c)) if own.matches(c) => {
+                (Some(expected), Some(c)) if expected.matches(c) => {
                     part += 1;
                     continue;
                 }

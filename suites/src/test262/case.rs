@@ -294,7 +294,7 @@ impl Test262Prepared {
     ) -> Self {
         let host = &suite.host;
         let test = TestSource {
-            checkout: suite.place.clone(),
+            checkout: suite.checkout.clone(),
             ..TestSource::new(host, name, file, matter, source)
         };
         let by_host = |reason: String, line| SourceSkip {

@@ -68,17 +68,17 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
 /// Resolves `path` against `here`, and returns it relative to the root if it refers to tests or to
 /// a directory above them. If `here` is outside the checkout, `path` may be a pattern.
 fn resolve_from(here: &Path, root: &Path, path: &str) -> Option<String> {
-    let mut seen = normalize(&here.join(path));
+    let mut resolved = normalize(&here.join(path));
     let tests = root.join("test");
-    if !seen.starts_with(root) {
+    if !resolved.starts_with(root) {
         // The path may lead through symbolic links.
-        seen = seen.real_path().unwrap_or(seen);
+        resolved = resolved.real_path().unwrap_or(resolved);
     }
-    if seen == root || seen == here && root.starts_with(here) {
+    if resolved == root || resolved == here && root.starts_with(here) {
         return Some("test".into());
     }
-    let inside = &*seen.strip_prefix(tests).ok()?.to_slashed()?;
-    (seen.exists() || !here.starts_with(root)).then(|| format!("test/{inside}"))
+    let inside = &*resolved.strip_prefix(tests).ok()?.to_slashed()?;
+    (resolved.exists() || !here.starts_with(root)).then(|| format!("test/{inside}"))
 }
 
 /// Returns whether a TESTS argument is a test262 name or path, whether or not such a test exists.
@@ -190,8 +190,10 @@ pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
 }
 
 /// Whether the test with this name is in one of these directories, or is one of these tests.
-pub fn is_below(name: &str, places: &[String]) -> bool {
-    let mut rests = places.iter().filter_map(|place| name.strip_prefix(place));
+pub fn is_below(name: &str, prefixes: &[String]) -> bool {
+    let mut rests = prefixes
+        .iter()
+        .filter_map(|prefix| name.strip_prefix(prefix));
     rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::judge::PhaseSigns;
+use flotilla_messages::judge::PhasePatterns;
 use flotilla_messages::{Arg, Phase, Program, SmokeTest, SmokeTestKind, Uncaught};
 use serde::Deserialize;
 use toml::Spanned;
@@ -132,7 +132,7 @@ struct HostFile {
     error_type: Option<ErrorType>,
     abort: Option<RawAbort>,
     reasons: Vec<String>,
-    syntax_error: Option<PhaseSigns>,
+    syntax_error: Option<PhasePatterns>,
     can_block: Option<bool>,
     flags: BTreeMap<String, Vec<String>>,
     skip: Vec<Spanned<HostSkipRule>>,
@@ -457,7 +457,8 @@ impl Host {
                 None,
             ));
         }
-        let any = |wanted: &[String], own: &[String]| wanted.iter().any(|word| own.contains(word));
+        let any =
+            |wanted: &[String], listed: &[String]| wanted.iter().any(|word| listed.contains(word));
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();
         // A test that must fail to parse never runs, so it needs nothing from the host.
         let runs = matter
@@ -620,8 +621,8 @@ impl Goal {
 
     /// Returns whether the harness runs before a test whose compiled file consists of these pieces.
     pub fn has_harness(&self, file: &[Piece]) -> bool {
-        let own_file = self.harness().unwrap_or_default();
-        has_piece(file, Piece::Harness) || has_piece(own_file, Piece::Harness)
+        let harness_file = self.harness().unwrap_or_default();
+        has_piece(file, Piece::Harness) || has_piece(harness_file, Piece::Harness)
     }
 
     /// Returns the pieces of the harness file, which the shell reads first, if there is one.

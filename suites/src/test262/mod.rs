@@ -67,8 +67,8 @@ impl Test262Loader {
     /// Returns the loader if `--test262` specifies a checkout, or if the root is one.
     pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
         let root = run.root();
-        let own = || is_root(root).then(PathBuf::new);
-        let dir = run.options.suites.test262.clone().or_else(own)?;
+        let root_itself = || is_root(root).then(PathBuf::new);
+        let dir = run.options.suites.test262.clone().or_else(root_itself)?;
         Some(Self {
             checkout: root.at(normalize(&root.join(dir))),
             run: Arc::clone(run),
@@ -129,7 +129,7 @@ impl Test262Loader {
             features: FeatureFilter::read(&self.checkout, &run.options.test262.features)?,
             program,
             ahead: Default::default(),
-            place: run.relative(&self.checkout).to_owned(),
+            checkout: run.relative(&self.checkout).to_owned(),
             run: Arc::clone(run),
         };
         Ok(Opened {
@@ -171,9 +171,9 @@ impl Loader for Test262Loader {
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
         let first = text.split('/').next().unwrap_or_default();
         let is_other_suite = first != SUITE && suites.iter().any(|suite| suite == first);
-        let is_own = is_test262_path(&self.checkout, self.run.options.here.as_deref(), text)
+        let is_test262 = is_test262_path(&self.checkout, self.run.options.here.as_deref(), text)
             || suites == [SUITE] && text.contains('*');
-        (is_own && !is_other_suite).then(|| vec![self.selector(text)])
+        (is_test262 && !is_other_suite).then(|| vec![self.selector(text)])
     }
 
     fn nearest(&self, word: &str, _: &[String]) -> Option<String> {

@@ -153,7 +153,7 @@ struct Draft {
 
 impl Draft {
     fn has(&self, fact: &str) -> bool {
-        self.facts.iter().any(|own| own == fact)
+        self.facts.iter().any(|detected| detected == fact)
     }
 
     /// Returns the missing capabilities that cause tests to be skipped.
@@ -310,14 +310,16 @@ impl ShellProbe {
         for check in checks::ALL {
             // Without module support no module test can pass wrongly, so these checks are
             // unnecessary.
-            let is_proof = check.title == checks::MODULE_END.title;
-            if host.module.is_none() && (is_proof || check.title == checks::MODULE_FAILURE.title) {
+            let is_module_end = check.title == checks::MODULE_END.title;
+            if host.module.is_none()
+                && (is_module_end || check.title == checks::MODULE_FAILURE.title)
+            {
                 continue;
             }
             if host.error_type.is_none() && check.verifies_error_type() {
                 continue;
             }
-            let problem = if is_proof && !host.modules_print_end_mark() {
+            let problem = if is_module_end && !host.modules_print_end_mark() {
                 Some(
                     "module results cannot be verified, because the host has no %{mark} for them"
                         .to_owned(),

@@ -60,15 +60,15 @@ impl ReadAhead {
         // and its line replaced, with an empty one if the test is unreadable, so that stale facts
         // are not used.
         let new_line = |name: &str, opened: &mut OpenDirectory| {
-            let known = all.line(name);
-            match facts(dir, &[name, ".js"].concat(), opened, known, texts) {
+            let cached = all.line(name);
+            match facts(dir, &[name, ".js"].concat(), opened, cached, texts) {
                 Some(Cow::Borrowed(_)) => None,
                 // An empty line fails to decode, so the test is treated as not cached.
                 found => Some([name, "\t", &found.unwrap_or_default(), "\n"].concat()),
             }
         };
         let chunks: Vec<_> = names.chunks(BATCH_SIZE).collect();
-        let outdated = map_in_parallel(&chunks, THREADS, |_, names| {
+        let new_lines = map_in_parallel(&chunks, THREADS, |_, names| {
             let fit_in_a_line = names
                 .iter()
                 .filter(|name| !name.bytes().any(|byte| byte < b' '));
@@ -77,14 +77,14 @@ impl ReadAhead {
                 .filter_map(|name| new_line(name, &mut opened))
                 .collect::<String>()
         });
-        let outdated = outdated.concat();
+        let new_lines = new_lines.concat();
         let has_stamp = |line: &str| {
             line.split('\t')
                 .nth(1)
                 .is_some_and(|stamp| !stamp.is_empty())
         };
-        let is_worth_saving = outdated.lines().any(has_stamp);
-        all.extend(outdated);
+        let is_worth_saving = new_lines.lines().any(has_stamp);
+        all.extend(new_lines);
         if is_worth_saving && let Some(file) = file {
             // Sorted, so that neighbouring tests share processor cache lines in the next listing.
             let mut lines: Vec<&str> = all
@@ -171,19 +171,19 @@ fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// Returns `known` if it is still valid. Otherwise reads the facts from `file` below `dir`.
+/// Returns `cached` if it is still valid. Otherwise reads the facts from `file` below `dir`.
 fn facts<'a>(
     dir: &ReadRoot,
     file: &str,
     opened: &mut OpenDirectory,
-    known: Option<&'a str>,
+    cached: Option<&'a str>,
     texts: &[&str],
 ) -> Option<Cow<'a, str>> {
     let stamp = opened.stamp(dir, file).map(|stamp| format!("{stamp:016x}"));
-    if let Some((known, stamp)) = known.zip(stamp.as_ref())
-        && known.starts_with(stamp)
+    if let Some((cached, stamp)) = cached.zip(stamp.as_ref())
+        && cached.starts_with(stamp)
     {
-        return Some(known.into());
+        return Some(cached.into());
     }
     let source = dir.read(file).ok()?;
     let found: Vec<&str> = texts

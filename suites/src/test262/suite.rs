@@ -30,7 +30,7 @@ pub struct Test262Suite {
     pub run: Arc<RunFacts>,
     /// The checkout's directory: relative to the root, empty for the root itself, or absolute if it
     /// is outside the root.
-    pub place: PathBuf,
+    pub checkout: PathBuf,
     /// How to invoke the engine's shell, and what it supports.
     pub host: Host,
     /// The `--features` filter.
@@ -46,7 +46,7 @@ pub struct Test262Suite {
 impl Test262Suite {
     /// Returns the path of the tests directory.
     pub fn tests_dir(&self) -> PathBuf {
-        self.run.root().join(&self.place).join(TESTS)
+        self.run.root().join(&self.checkout).join(TESTS)
     }
 
     /// Returns the host's smoke tests. The built-in shell needs none, unless there is a command
@@ -74,7 +74,7 @@ impl SuiteKind for Arc<Test262Suite> {
     fn info(&self) -> SuiteInfo {
         SuiteInfo {
             programs: vec![self.program.clone()],
-            directories: vec![self.run.root().join(&self.place)],
+            directories: vec![self.run.root().join(&self.checkout)],
             options: [keys::<Test262Options>(), vec!["host".into()]].concat(),
             smoke_tests: self.smoke_tests(),
             skipped: self.run.build.skips_other_suites(),
@@ -146,7 +146,7 @@ impl SuiteKind for Arc<Test262Suite> {
         }
         let file = format!(
             "{}/{}{EXTENSION}",
-            self.place.join(TESTS).display(),
+            self.checkout.join(TESTS).display(),
             test.name
         );
         // The few tests that expect a runtime error are read in full, to check whether they can
@@ -169,14 +169,14 @@ impl SuiteKind for Arc<Test262Suite> {
     /// Returns the harness and the directories of the selected tests, which also contain their
     /// fixtures.
     fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, LocalOnly> {
-        if self.place.is_absolute() {
+        if self.checkout.is_absolute() {
             return Err(LocalOnly::Suite(suite.to_owned()));
         }
-        let mut paths = vec![self.place.join("harness")];
+        let mut paths = vec![self.checkout.join("harness")];
         paths.extend(
             filter
                 .directories()
-                .map(|dir| self.place.join(TESTS).join(dir)),
+                .map(|dir| self.checkout.join(TESTS).join(dir)),
         );
         let engines = vec![Engine {
             program: self.program.clone(),

@@ -205,7 +205,7 @@ impl Substitutions<'_> {
             }
         };
         match piece {
-            Piece::Text(own) => text(own),
+            Piece::Text(literal) => text(literal),
             Piece::Prelude => text(self.prelude),
             Piece::Strict if self.strict => text(DIRECTIVE),
             Piece::Strict => {}

@@ -16,7 +16,7 @@ struct RuleEntry {
     /// The variant that the flags contradict, if any.
     variant: Option<String>,
     /// The extra flag that the flags contradict, if any.
-    with: Option<Flag>,
+    extra_flag: Option<Flag>,
     flags: Vec<Flag>,
 }
 
@@ -96,7 +96,7 @@ impl Conflicts {
         let entry = |table: &str, key: &str, flags: &[String]| RuleEntry {
             rule: format!("INCOMPATIBLE_FLAGS_PER_{table}[\"{key}\"]"),
             variant: None,
-            with: None,
+            extra_flag: None,
             flags: flags.iter().map(|flag| Flag::new(flag)).collect(),
         };
         let mut entries = Vec::new();
@@ -118,7 +118,7 @@ impl Conflicts {
         }
         for (extra, flags) in &tables.per_extra_flag {
             entries.push(RuleEntry {
-                with: Some(Flag::new(extra)),
+                extra_flag: Some(Flag::new(extra)),
                 ..entry("EXTRA_FLAG", extra, flags)
             });
         }
@@ -153,7 +153,7 @@ impl Conflicts {
             if entry.variant.is_some() && entry.variant.as_deref() != variant {
                 return None;
             }
-            let (among, extra_flag) = match &entry.with {
+            let (among, extra_flag) = match &entry.extra_flag {
                 None => (&all, None),
                 Some(key) => (&without_extra, Some(key.find(&extra)?)),
             };

@@ -13,13 +13,13 @@ mod conflict;
 mod dialect;
 
 mod newer_tables;
-mod own_listing;
 mod runner_source;
 mod sanitizers;
 mod suites;
 mod table_file;
 mod tables;
 mod tree;
+mod upstream_listing;
 
 pub use build::find_build;
 pub use sanitizers::adapted_sanitizer_options;

@@ -236,11 +236,11 @@ impl TableReader {
         let Some(all) = self.approximate(BASE_RUNNER, "DEFAULT_FLAGS", &LISTS) else {
             return Vec::new();
         };
-        let own = all.into_iter().find(|(name, _)| name == framework);
-        if own.is_none() {
+        let entry = all.into_iter().find(|(name, _)| name == framework);
+        if entry.is_none() {
             self.problems
                 .add(format!("{BASE_RUNNER}: DEFAULT_FLAGS has no '{framework}'"));
         }
-        own.map(|(_, flags)| flags).unwrap_or_default()
+        entry.map(|(_, flags)| flags).unwrap_or_default()
     }
 }

@@ -33,57 +33,58 @@ pub fn environment(
 
     // The options for coverage replace those of AddressSanitizer, as in V8.
     if let Some(dir) = &options.v8.sancov_dir {
-        let words = variables.entry("ASAN_OPTIONS").or_default();
-        words.extend(["coverage=1".into(), format!("coverage_dir={}", quoted(dir))]);
-        words.extend(symbolizer.clone());
+        let settings = variables.entry("ASAN_OPTIONS").or_default();
+        settings.extend(["coverage=1".into(), format!("coverage_dir={}", quoted(dir))]);
+        settings.extend(symbolizer.clone());
         if !is_classic {
-            words.push("allow_user_segv_handler=1".into());
+            settings.push("allow_user_segv_handler=1".into());
         }
     } else if build.has(Property::Asan) {
-        let words = variables.entry("ASAN_OPTIONS").or_default();
-        words.extend(symbolizer.clone());
+        let settings = variables.entry("ASAN_OPTIONS").or_default();
+        settings.extend(symbolizer.clone());
         if !is_classic {
-            words.extend(owned(&[
+            settings.extend(owned(&[
                 "allow_user_segv_handler=1",
                 "allocator_may_return_null=1",
             ]));
         }
         if build.has(Property::ComponentBuild) {
-            words.extend(owned(dialect.asan_options_of_components));
+            settings.extend(owned(dialect.asan_options_of_components));
         }
         // LeakSanitizer is incompatible with the memory corruption API's watchpoints, which use
         // ptrace.
-        let may_leak = dialect.corruption_api_disables_lsan && build.is("memory_corruption_api");
+        let disables_lsan =
+            dialect.corruption_api_disables_lsan && build.is("memory_corruption_api");
         if !is_classic {
-            words.push(format!(
+            settings.push(format!(
                 "detect_leaks={}",
-                u8::from(system == System::Linux && !may_leak)
+                u8::from(system == System::Linux && !disables_lsan)
             ));
         }
         if !is_classic && system == System::Windows {
             // V8 disables this check on Windows (crbug.com/967663).
-            words.push("detect_stack_use_after_return=0".into());
+            settings.push("detect_stack_use_after_return=0".into());
         }
     }
     if build.has(Property::Ubsan) || build.has(Property::Cfi) {
-        let words = variables.entry("UBSAN_OPTIONS").or_default();
-        words.push("print_stacktrace=1".into());
+        let settings = variables.entry("UBSAN_OPTIONS").or_default();
+        settings.push("print_stacktrace=1".into());
         if !build.has(Property::Ubsan) {
-            words.extend(owned(&["print_summary=1", "symbolize=1"]));
+            settings.extend(owned(&["print_summary=1", "symbolize=1"]));
         }
-        words.extend(symbolizer.clone());
+        settings.extend(symbolizer.clone());
     }
     if build.has(Property::Msan) {
         // V8 sets the variable even if its value is empty.
         variables.insert("MSAN_OPTIONS", Vec::from_iter(symbolizer.clone()));
     }
     if build.has(Property::Tsan) {
-        let words = variables.entry("TSAN_OPTIONS").or_default();
-        words.extend(symbolizer);
+        let settings = variables.entry("TSAN_OPTIONS").or_default();
+        settings.extend(symbolizer);
         if options.root.join(TSAN_SUPPRESSIONS).is_file() {
-            words.push(format!("suppressions={TSAN_SUPPRESSIONS}"));
+            settings.push(format!("suppressions={TSAN_SUPPRESSIONS}"));
         }
-        words.extend(owned(&[
+        settings.extend(owned(&[
             "exit_code=0",
             "report_thread_leaks=0",
             "history_size=7",
@@ -92,9 +93,9 @@ pub fn environment(
     }
 
     let mut environment = BTreeMap::new();
-    for (name, mut words) in variables {
-        words.extend(options.variables.get(name).cloned());
-        environment.insert(name.into(), words.join(separator(name)));
+    for (name, mut settings) in variables {
+        settings.extend(options.variables.get(name).cloned());
+        environment.insert(name.into(), settings.join(separator(name)));
     }
     if build.is("sandbox_hardware_support") {
         for &(name, value) in dialect.hardware_sandbox_env {
@@ -106,16 +107,20 @@ pub fn environment(
 
 /// Adapts the value that the upstream runner sets for a sanitizer variable: makes paths relative,
 /// drops references to missing files, and appends the caller's options.
-pub fn adapted_sanitizer_options(variable: &str, theirs: &str, options: &Options) -> String {
+pub fn adapted_sanitizer_options(
+    variable: &str,
+    upstream_value: &str,
+    options: &Options,
+) -> String {
     let root = &options.root;
-    let relative = theirs.replace(&format!("={}/", root.display()), "=");
-    let mut words: Vec<&str> = relative.split(separator(variable)).collect();
-    words.retain(|word| match word.split_once('=') {
+    let relative = upstream_value.replace(&format!("={}/", root.display()), "=");
+    let mut settings: Vec<&str> = relative.split(separator(variable)).collect();
+    settings.retain(|word| match word.split_once('=') {
         Some(("external_symbolizer_path" | "suppressions", file)) => root.join(file).is_file(),
         _ => !word.is_empty(),
     });
-    words.extend(options.variables.get(variable).map(String::as_str));
-    words.join(separator(variable))
+    settings.extend(options.variables.get(variable).map(String::as_str));
+    settings.join(separator(variable))
 }
 
 fn separator(variable: &str) -> &'static str {

@@ -160,7 +160,7 @@ impl Tables {
             release_flags: or(base.strings("RELEASE_FLAGS")?, dialect.release_flags),
             slow_archs: match base.strings("SLOW_ARCHS")? {
                 None => or(build.strings("SLOW_ARCHS")?, dialect.timeouts.slow_archs),
-                Some(own) => own,
+                Some(table) => table,
             },
             factors: runner_source::factors(root).unwrap_or_else(|| dialect_factors(dialect)),
             status_words: runner_source::status_words(root),
@@ -174,12 +174,12 @@ impl Tables {
     /// `testsuite.py` from 2014 on, and in `variants.py` from 2016 on.
     fn read_classic(root: &ReadRoot, dialect: &Dialect) -> Result<Self, OpenError> {
         let variants = match TableFile::open(root, VARIANTS_FILE)? {
-            own if own.exists => own,
+            file if file.exists => file,
             _ => TableFile::open(root, TEST_SUITE)?,
         };
         // V8 6.4 moved the tables of run-tests.py to its standard runner.
         let runner = match TableFile::open(root, STANDARD_RUNNER)? {
-            own if own.exists => own,
+            file if file.exists => file,
             _ => TableFile::open(root, RUN_TESTS)?,
         };
 
@@ -188,7 +188,7 @@ impl Tables {
         let all = match variants.table("ALL_VARIANT_FLAGS", &VARIANTS)? {
             Some(all) => all,
             None => match variants.table("VARIANT_FLAGS", &CLASSIC_VARIANTS)? {
-                Some(own) => own,
+                Some(table) => table,
                 None => runner
                     .table("VARIANT_FLAGS", &CLASSIC_VARIANTS)?
                     .unwrap_or_else(|| dialect_variants(dialect)),
@@ -206,7 +206,7 @@ impl Tables {
         aliases.push(("exhaustive".into(), exhaustive));
         // V8 6.5 has the tables of modes and groups in base_runner.py.
         let base = TableFile::open(root, BASE_RUNNER)?;
-        let own = |name: &'static str| match runner.strings(name)? {
+        let runner_or_base = |name: &'static str| match runner.strings(name)? {
             None => base.strings(name),
             found => Ok(found),
         };
@@ -221,8 +221,8 @@ impl Tables {
                 .find(|(name, _)| name == mode)
                 .map(|(_, flags)| flags.clone())
         };
-        let debug = own("DEBUG_FLAGS")?.or_else(|| of_mode("debug"));
-        let release = own("RELEASE_FLAGS")?.or_else(|| of_mode("release"));
+        let debug = runner_or_base("DEBUG_FLAGS")?.or_else(|| of_mode("debug"));
+        let release = runner_or_base("RELEASE_FLAGS")?.or_else(|| of_mode("release"));
         let default_group = runner
             .strings("DEFAULT_TESTS")?
             .map(|suites| vec![("default".into(), suites)]);
@@ -267,8 +267,8 @@ pub fn feature_flags(
         description: "a dictionary from features to flags",
         convert: |value| value.entries(ModuleValue::string),
     };
-    let own = TableFile::open(suite_root, "testcfg.py")?.table("FEATURE_FLAGS", &SHAPE)?;
-    Ok(own.unwrap_or_else(|| owned_pairs(dialect.feature_flags)))
+    let table = TableFile::open(suite_root, "testcfg.py")?.table("FEATURE_FLAGS", &SHAPE)?;
+    Ok(table.unwrap_or_else(|| owned_pairs(dialect.feature_flags)))
 }
 
 /// Returns the features whose tests test262's `testcfg.py` skips.

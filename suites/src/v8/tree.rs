@@ -11,7 +11,7 @@ use super::build::{V8Build, config_of};
 use super::conflict::Conflicts;
 use super::dialect::{Detected, Dialect, Layout, Property, SANITIZED, detect};
 use super::tables::Tables;
-use super::{newer_tables, own_listing, sanitizers};
+use super::{newer_tables, sanitizers, upstream_listing};
 use crate::files::select::Selector;
 use crate::kind::{Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TreeRules};
 use crate::kit::error::{OpenError, UpstreamRunnerError};
@@ -80,9 +80,9 @@ impl V8Tree {
             }
         }
         let rules = rules(&detected, &build, has_runner);
-        let effects = effects(&options, &detected, &build, &tables)?;
+        let build_facts = build_facts(&options, &detected, &build, &tables)?;
         let conflicts = Conflicts::new(&tables, dialect.contradictions, |name| {
-            effects.variables.holds(name)
+            build_facts.variables.holds(name)
         });
         let run = RunFacts {
             variants: tables.to_variants(),
@@ -90,7 +90,7 @@ impl V8Tree {
             keywords: tables.status_words.clone().map(|words| words.keywords),
             quiet_variables: tables.quiet_variables.clone(),
             version: version(&detected, &rules),
-            ..RunFacts::new(options, rules, effects)?
+            ..RunFacts::new(options, rules, build_facts)?
         };
         Ok(Self {
             run: Arc::new(run.with_variant_flags()?),
@@ -143,7 +143,7 @@ impl V8Tree {
         let options = &self.run.options;
         let mut warnings = Vec::from_iter(self.detected.warning());
         let mut ignored = options.v8.build.names();
-        ignored.retain(|with| !self.build.has_build_option(with));
+        ignored.retain(|name| !self.build.has_build_option(name));
         if !ignored.is_empty() && self.build.config.is_some() {
             let names = ignored.join(", ");
             warnings.push(format!(
@@ -194,7 +194,7 @@ impl V8Tree {
         if self.detected.needs_python2() {
             return Err(UpstreamRunnerError::Python2);
         }
-        Ok(own_listing::query(self, selectors))
+        Ok(upstream_listing::query(self, selectors))
     }
 
     /// Returns the query whose result replaces our own listing of the suites of `selectors`.
@@ -202,7 +202,7 @@ impl V8Tree {
         if self.build.config.is_none() {
             return Err("that requires a build");
         }
-        Ok(own_listing::listing_query(self, selectors))
+        Ok(upstream_listing::listing_query(self, selectors))
     }
 }
 
@@ -254,7 +254,7 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
 }
 
 /// Derives the settings that a build implies for all tests of a run.
-fn effects(
+fn build_facts(
     options: &Options,
     detected: &Detected,
     build: &V8Build,

@@ -119,8 +119,8 @@ impl WptPrepared {
                     self.add_script(path, query);
                 }
                 Err(error) => {
-                    let place = format!("{}:{line}", self.suite.in_tree(&self.file));
-                    let problem = format!("{place}: cannot read the script {url}: {error}");
+                    let location = format!("{}:{line}", self.suite.in_tree(&self.file));
+                    let problem = format!("{location}: cannot read the script {url}: {error}");
                     self.problem.get_or_insert(problem);
                 }
             }

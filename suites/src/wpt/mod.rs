@@ -127,9 +127,10 @@ impl WptLoader {
         if !matches!(first, "" | "." | "..") && self.checkout.join(first).is_dir() {
             return Some(text.into());
         }
-        let seen = normalize(&self.run.options.here.as_ref()?.join(text));
+        let resolved = normalize(&self.run.options.here.as_ref()?.join(text));
         Some(
-            seen.strip_prefix(&*self.checkout)
+            resolved
+                .strip_prefix(&*self.checkout)
                 .ok()?
                 .to_slashed()?
                 .into(),

@@ -75,7 +75,7 @@ pub fn is_template(url: &str) -> bool {
 pub fn has_flag(file: &str, variant: &str, flag: &str) -> bool {
     let name = file.rsplit('/').next().unwrap_or(file);
     let mut flags = parameters(variant).filter_map(|pair| pair.strip_prefix("wpt_flags="));
-    name.split('.').skip(1).any(|own| own == flag) || flags.any(|own| own == flag)
+    name.split('.').skip(1).any(|listed| listed == flag) || flags.any(|listed| listed == flag)
 }
 
 /// Returns the parameters of a variant such as `?a&b=c`.

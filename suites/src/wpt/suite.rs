@@ -114,12 +114,12 @@ impl SuiteKind for Arc<WptSuite> {
 
     /// Returns the whole checkout, since a test may fetch any of its files.
     fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, LocalOnly> {
-        let place = self.run.relative(&self.checkout);
-        if place.is_absolute() {
+        let checkout = self.run.relative(&self.checkout);
+        if checkout.is_absolute() {
             return Err(LocalOnly::Suite(suite.to_owned()));
         }
         Ok(Needs {
-            paths: vec![place.to_owned()],
+            paths: vec![checkout.to_owned()],
             engines: vec![Engine {
                 program: self.program.clone(),
                 probe: Some(EMPTY_SCRIPT),

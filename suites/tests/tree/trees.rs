@@ -36,7 +36,7 @@ pub fn options(root: &TempDir, tests: &[&str]) -> Options {
         root: root.path().into(),
         tests: tests.iter().map(|test| (*test).into()).collect(),
         random_seed: 7,
-        lists: true,
+        list_only: true,
         listings: Listings {
             runner: Some(Arc::new(PlainListRunner(root.path().into()))),
             ..Listings::default()

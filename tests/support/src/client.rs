@@ -247,7 +247,7 @@ impl Client {
         };
         while ended(&all) < ends {
             match self.message().await {
-                WorkMessage::News(news) => all.extend(news),
+                WorkMessage::Updates(news) => all.extend(news),
                 // The tests are so short that the peer may raise its credit.
                 WorkMessage::Ready { .. } => {}
                 other => panic!("{other:?}"),
@@ -271,7 +271,7 @@ impl Client {
     /// Waits until the process of this lease is about to start.
     pub async fn started(&mut self, lease: u64) {
         loop {
-            let WorkMessage::News(news) = self.message().await else {
+            let WorkMessage::Updates(news) = self.message().await else {
                 continue;
             };
             if news.iter().any(
@@ -287,7 +287,7 @@ impl Client {
         let reason = loop {
             match self.message().await {
                 WorkMessage::Refused { reason } => break reason,
-                WorkMessage::Want(_) | WorkMessage::News(_) | WorkMessage::Ready { .. } => {}
+                WorkMessage::Want(_) | WorkMessage::Updates(_) | WorkMessage::Ready { .. } => {}
                 other => panic!("{other:?}"),
             }
         };

@@ -15,8 +15,8 @@ use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Q
 use flotilla_messages::wire::Hello;
 use flotilla_net::Endpoint;
 use flotilla_net::link::{
-    Admission, Close, End, Link, LinkEvent, LinkUpdate, Open, SendMessage, Settings, Timing, Tls,
-    TlsError,
+    Admission, Close, End, Link, LinkEvent, LinkUpdate, OpenConnections, SendMessage, Settings,
+    Timing, Tls, TlsError,
 };
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
@@ -35,7 +35,7 @@ const CONNECT_TRIES: u32 = 10;
 pub enum ConnectError {
     /// Nothing is listening at the address.
     #[error("peerd is not responding on {address}: {reason}")]
-    Nobody {
+    Unreachable {
         /// The address that was dialled.
         address: Endpoint,
         /// The underlying OS error.
@@ -70,20 +70,20 @@ pub enum AskError {
     Gone(String),
     /// The request timed out.
     #[error("peerd is not responding")]
-    Late,
+    Timeout,
     /// The daemon rejected the request, for this reason.
     #[error("{0}")]
     Refused(String),
     /// The daemon's response does not match the request.
     #[error("unexpected answer from peerd")]
-    Other,
+    UnexpectedAnswer,
 }
 
 /// A connection to the local daemon. Dropping it closes the link and releases the slots claimed
 /// through it.
 pub struct Client {
     link: Addr<Link<LocalMessage>>,
-    open: Open,
+    open: OpenConnections,
     events: Receiver<LinkEvent<LocalMessage>>,
 }
 
@@ -159,10 +159,10 @@ impl Client {
                 Some(LinkEvent::Up(_)) => {
                     return Ok(Self { link, open, events });
                 }
-                Some(LinkEvent::Ended(end)) => return Err(failed(address, end)),
+                Some(LinkEvent::Ended(end)) => return Err(connect_error(address, end)),
                 Some(_) => {}
                 None => {
-                    return Err(failed(
+                    return Err(connect_error(
                         address,
                         End::Cut("the link stopped unexpectedly".to_owned()),
                     ));
@@ -187,7 +187,7 @@ impl Client {
                 match self.events.recv().await {
                     Some(LinkEvent::Message(LocalMessage::Answer(answer))) => return Ok(*answer),
                     Some(LinkEvent::Message(LocalMessage::Ask(_)) | LinkEvent::Up(_)) => {
-                        return Err(AskError::Other);
+                        return Err(AskError::UnexpectedAnswer);
                     }
                     Some(LinkEvent::Ended(end)) => return Err(AskError::Gone(end.to_string())),
                     Some(LinkEvent::Suspected | LinkEvent::Recovered) => {}
@@ -198,7 +198,7 @@ impl Client {
         match tokio::time::timeout(ANSWER_TIMEOUT, answer).await {
             Ok(Ok(Answer::Refused { reason })) => Err(AskError::Refused(reason)),
             Ok(answer) => answer,
-            Err(_) => Err(AskError::Late),
+            Err(_) => Err(AskError::Timeout),
         }
     }
 
@@ -216,7 +216,7 @@ impl Client {
     pub async fn overview(&mut self) -> Result<Overview, AskError> {
         match self.ask(Question::Overview).await? {
             Answer::Overview(overview) => Ok(*overview),
-            _ => Err(AskError::Other),
+            _ => Err(AskError::UnexpectedAnswer),
         }
     }
 
@@ -227,7 +227,7 @@ impl Client {
     pub async fn activities(&mut self) -> Result<Activities, AskError> {
         match self.ask(Question::Activities).await? {
             Answer::Activities(activities) => Ok(*activities),
-            _ => Err(AskError::Other),
+            _ => Err(AskError::UnexpectedAnswer),
         }
     }
 
@@ -240,14 +240,14 @@ impl Client {
         loop {
             let after = all.last().map(|peer| peer.fingerprint);
             let Answer::Peers { page, more } = self.ask(Question::Peers { after }).await? else {
-                return Err(AskError::Other);
+                return Err(AskError::UnexpectedAnswer);
             };
             let Some(first) = page.first() else {
                 return Ok(all);
             };
             // Each page must make progress, or a daemon could keep us looping forever.
             if Some(first.fingerprint) <= after {
-                return Err(AskError::Other);
+                return Err(AskError::UnexpectedAnswer);
             }
             all.extend(page);
             if !more {
@@ -265,10 +265,10 @@ impl Drop for Client {
     }
 }
 
-fn failed(address: Endpoint, end: End) -> ConnectError {
+fn connect_error(address: Endpoint, end: End) -> ConnectError {
     match end {
-        End::Unreachable(reason) => ConnectError::Nobody { address, reason },
-        End::PortClosed => ConnectError::Nobody {
+        End::Unreachable(reason) => ConnectError::Unreachable { address, reason },
+        End::PortClosed => ConnectError::Unreachable {
             address,
             reason: "nothing is listening there".into(),
         },

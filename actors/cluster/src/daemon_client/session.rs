@@ -69,7 +69,7 @@ impl PermitSource {
     ) -> Result<(), AskError> {
         let claimed = tests.len();
         let Answer::Permits(granted) = client.ask(Question::ClaimPermits { tests }).await? else {
-            return Err(AskError::Other);
+            return Err(AskError::UnexpectedAnswer);
         };
         if granted.len() < claimed && !self.reported {
             self.reported = true;
@@ -267,7 +267,7 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                     }
                 }
             }),
-            tests = source.permits.due() => source.ask(&mut client, tests).await,
+            tests = source.permits.next_poll() => source.ask(&mut client, tests).await,
         };
         match asked {
             Ok(()) => {}

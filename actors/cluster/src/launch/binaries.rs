@@ -24,7 +24,7 @@ pub(super) struct WorkerBinary {
 
 impl WorkerBinary {
     /// Whether the binary's content has this digest.
-    pub(super) fn has(&self, content: Digest) -> bool {
+    pub(super) fn has_digest(&self, content: Digest) -> bool {
         self.name == name(content)
     }
 }
@@ -33,7 +33,7 @@ impl WorkerBinary {
 pub(super) struct Binaries {
     own: PathBuf,
     dir: Option<PathBuf>,
-    read: RefCell<BTreeMap<PathBuf, Rc<OnceCell<WorkerBinary>>>>,
+    cache: RefCell<BTreeMap<PathBuf, Rc<OnceCell<WorkerBinary>>>>,
 }
 
 /// Returns the name of a platform, such as `aarch64-linux`, from the output of `uname -sm`.
@@ -85,7 +85,7 @@ impl Binaries {
         Self {
             own,
             dir,
-            read: RefCell::default(),
+            cache: RefCell::default(),
         }
     }
 
@@ -109,7 +109,7 @@ impl Binaries {
     /// Returns the binary for a platform. Fails if it is missing or unreadable.
     pub(super) async fn get(&self, platform: &str) -> Result<WorkerBinary, LaunchError> {
         let path = program_for(platform, &self.own, self.dir.as_deref())?;
-        let cell = Rc::clone(self.read.borrow_mut().entry(path.clone()).or_default());
+        let cell = Rc::clone(self.cache.borrow_mut().entry(path.clone()).or_default());
         let file = path.clone();
         let read = cell
             .get_or_try_init(|| async { tokio::task::spawn_blocking(move || read(&file)).await? });

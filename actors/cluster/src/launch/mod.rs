@@ -194,7 +194,7 @@ impl Launchers {
         notify: &dyn Fn(String),
     ) -> Result<Box<dyn ByteStream>, LaunchError> {
         loop {
-            let mut stream = self.greeted(start, notify).await?;
+            let mut stream = self.open_until_greeting(start, notify).await?;
             match begin(&mut *stream).await {
                 Ok(()) => return Ok(stream),
                 // The worker may reconnect. If a pilot does not, the next wait fails once Slurm
@@ -252,7 +252,7 @@ impl Launchers {
                 Ok("the socket exists".into())
             }
             _ => self
-                .greeted(start, &drop)
+                .open_until_greeting(start, &drop)
                 .await
                 .map(|_| "its worker answers".into()),
         }
@@ -282,13 +282,13 @@ impl Launchers {
             Ok(Ok((_, arch))) => Ok((Box::new(stream), untrusted_text(arch, NAME))),
             Ok(Err(stdout)) => Err(LaunchError::Failed(format!(
                 "its command started no worker: {}",
-                watch.failure(&stdout).await
+                watch.explain_exit(&stdout).await
             ))),
             Err(_) => Err(LaunchError::WorkerTimeout(self.limit).with_output(watch.stderr_tail())),
         }
     }
 
-    async fn greeted(
+    async fn open_until_greeting(
         &self,
         start: &WorkerStart,
         notify: &dyn Fn(String),

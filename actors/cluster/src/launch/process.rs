@@ -149,7 +149,7 @@ pub(super) async fn output(
     timeout(limit, stream.read_to_end(&mut bytes))
         .await
         .map_err(|_| LaunchError::CommandTimeout(limit))??;
-    let message = watch.failure(&[]).await;
+    let message = watch.explain_exit(&[]).await;
     match watch.status() {
         Some(status) if status.success() => {
             Ok([String::from_utf8_lossy(&bytes).into_owned(), message])
@@ -161,7 +161,7 @@ pub(super) async fn output(
 impl CommandWatch {
     /// Explains why a command closed its output, using the last lines of `stdout` and standard
     /// error or, if both are empty, the exit status.
-    pub(super) async fn failure(&mut self, stdout: &[u8]) -> String {
+    pub(super) async fn explain_exit(&mut self, stdout: &[u8]) -> String {
         let _ = timeout(EXIT_TIMEOUT, self.ended.changed()).await;
         match (self.stderr_tail(), last_lines(stdout), self.status()) {
             (Some(error), Some(output), _) => format!("{error}; {output}"),

@@ -94,7 +94,7 @@ impl SshSession {
             to_upload: None,
         };
         let uname = session
-            .logged_in()
+            .wait_for_login()
             .await
             .map_err(|error| with_hint(error, host))?;
         session.limit = limit;
@@ -137,7 +137,7 @@ impl SshSession {
             hasher.update(piece);
             left -= piece.len() as u64;
             // Withhold the last chunk, or the host would cache the wrong content under this name.
-            if left == 0 && !binary.has(hasher.digest()) {
+            if left == 0 && !binary.has_digest(hasher.digest()) {
                 return Err(LaunchError::BinaryChanged(binary.path.clone()));
             }
             self.send(piece).await?;
@@ -149,7 +149,7 @@ impl SshSession {
     }
 
     /// Waits for the script's first line, and returns the `uname` output that it contains.
-    async fn logged_in(&mut self) -> Result<String, LaunchError> {
+    async fn wait_for_login(&mut self) -> Result<String, LaunchError> {
         match self.line(&[HOST]).await {
             Ok((_, uname)) => Ok(uname),
             // The login succeeded, but the script did not start. Say so, because the only output
@@ -174,7 +174,7 @@ impl SshSession {
     ) -> Result<(&'static str, String), LaunchError> {
         match timeout(self.limit, find_line(&mut self.stream, markers)).await {
             Ok(Ok(line)) => Ok(line),
-            Ok(Err(stdout)) => Err(LaunchError::Failed(self.watch.failure(&stdout).await)),
+            Ok(Err(stdout)) => Err(LaunchError::Failed(self.watch.explain_exit(&stdout).await)),
             Err(_) => Err(self.timeout_error()),
         }
     }
@@ -182,7 +182,7 @@ impl SshSession {
     async fn send(&mut self, bytes: &[u8]) -> Result<(), LaunchError> {
         match timeout(self.limit, self.stream.write_all(bytes)).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) => Err(LaunchError::Failed(self.watch.failure(&[]).await)),
+            Ok(Err(_)) => Err(LaunchError::Failed(self.watch.explain_exit(&[]).await)),
             Err(_) => Err(self.timeout_error()),
         }
     }
@@ -194,14 +194,15 @@ impl SshSession {
 
 fn argv(host: &SshHost, options: &SshOptions) -> Vec<OsString> {
     // If an option is given twice, ssh uses the first value, so the user's arguments win.
-    let own = "-T -a -x -o BatchMode=yes -o ClearAllForwardings=yes -o RemoteCommand=none";
+    let default_options =
+        "-T -a -x -o BatchMode=yes -o ClearAllForwardings=yes -o RemoteCommand=none";
     let mut args = vec![options.program.clone().unwrap_or_else(|| "ssh".into())];
     args.extend(
         options
             .args
             .iter()
             .cloned()
-            .chain(own.split(' ').map(String::from)),
+            .chain(default_options.split(' ').map(String::from)),
     );
     args.extend(host.port.map(|port| format!("-p{port}")));
     args.extend([

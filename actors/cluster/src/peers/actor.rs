@@ -60,7 +60,7 @@ pub struct Peers {
     aggregator: Addr<ResultAggregator>,
     local_share: LocalShare,
     /// Whether the input scan has started.
-    scanned: bool,
+    scan_started: bool,
     /// When the scan started. Cleared when the first peer joins.
     joining_since: Option<Instant>,
     /// The job settings shared by all peers, available once the inputs are scanned.
@@ -160,7 +160,7 @@ impl Peers {
             scheduler: run.scheduler,
             aggregator: run.aggregator,
             local_share,
-            scanned: false,
+            scan_started: false,
             joining_since: None,
             job: None,
             scans: Scans::default(),
@@ -221,8 +221,8 @@ impl Peers {
                 "listening for workers at {}",
                 join_listener.address()
             ));
-            let own = context.address();
-            actix_rt::spawn(join_listener.serve(Rc::new(move |event| own.do_send(event))));
+            let address = context.address();
+            actix_rt::spawn(join_listener.serve(Rc::new(move |event| address.do_send(event))));
         }
         if !self.options.peers.is_empty() || self.options.launch.join_listener.is_some() {
             self.scan_once(context);
@@ -230,10 +230,10 @@ impl Peers {
     }
 
     fn scan_once(&mut self, context: &mut Context<Self>) {
-        if !self.over && !self.scanned {
-            self.scanned = true;
+        if !self.over && !self.scan_started {
+            self.scan_started = true;
             self.joining_since = Some(reactor_now());
-            self.all_idle("the inputs for peers were still being read");
+            self.report_all_idle("the inputs for peers were still being read");
             self.scan(context);
         }
     }
@@ -247,10 +247,10 @@ impl Peers {
     }
 
     /// Records why a peer that has not been added to the core is idle.
-    fn idle(&self, peer: &Target, reason: &str) {
+    fn report_idle(&self, peer: &Target, reason: &str) {
         self.report(EventKind::Peer(PeerUpdate {
             peer: peer.name.clone(),
-            part: PeerRole::Idle {
+            role: PeerRole::Idle {
                 reason: reason.to_owned(),
             },
         }));
@@ -258,9 +258,9 @@ impl Peers {
 
     /// Records the same idle reason for all peers. Does nothing once the peers have been passed to
     /// the core.
-    fn all_idle(&self, reason: &str) {
+    fn report_all_idle(&self, reason: &str) {
         for peer in &self.options.peers {
-            self.idle(peer, reason);
+            self.report_idle(peer, reason);
         }
     }
 
@@ -269,17 +269,17 @@ impl Peers {
         let platforms = self.options.platforms.clone();
         let bases = self.options.bases.clone();
         let cache = self.options.cache.clone();
-        let own = context.address();
+        let address = context.address();
         let watch = Arc::clone(&self.watch);
-        let again = self.job.is_some();
+        let is_rescan = self.job.is_some();
         let scan_all = move || {
             let mut cache = StatCache::load(cache);
             let mut inputs = |(platform, mut selection): (Platform, Selection)| {
-                if again {
+                if is_rescan {
                     // On a rescan, a file that has since been deleted is not an error.
                     selection
                         .chosen
-                        .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
+                        .retain(|path| selection.root.join(path).symlink_metadata().is_ok());
                 }
                 let mut tree = starting_threads(|| scan(&selection, &mut cache))??;
                 let changed = watch.scanned(std::mem::take(&mut tree.scanned));
@@ -291,7 +291,7 @@ impl Peers {
                     changed,
                 ))
             };
-            own.do_send(Scanned(platforms.into_iter().map(&mut inputs).collect()));
+            address.do_send(Scanned(platforms.into_iter().map(&mut inputs).collect()));
             watch.index_inputs();
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
@@ -306,7 +306,7 @@ impl Peers {
     }
 
     /// Fetches the number of tests from the scheduler (peers log it), and then brings the peers in.
-    fn count(&self, inputs: Scan, context: &mut Context<Self>) {
+    fn count_tests_and_bring_in(&self, inputs: Scan, context: &mut Context<Self>) {
         let asked = self.scheduler.send(CountTests).into_actor(self);
         context.spawn(asked.map(|tests, this, context| {
             this.packet.tests = tests.unwrap_or_default();
@@ -348,7 +348,7 @@ impl Peers {
         });
         self.job = Some(job);
         self.scans.first = Some(Rc::new(inputs));
-        self.all_idle(UNNEEDED);
+        self.report_all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
         for target in std::mem::take(&mut self.early_workers) {
@@ -410,8 +410,10 @@ impl Peers {
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         match &input {
-            Input::Unusable(why) => self.all_idle(why),
-            Input::Usable(target) if !self.core.knows(target.key) => self.idle(target, UNNEEDED),
+            Input::Unusable(why) => self.report_all_idle(why),
+            Input::Usable(target) if !self.core.knows(target.key) => {
+                self.report_idle(target, UNNEEDED)
+            }
             _ => {}
         }
         let mut effects = Vec::new();
@@ -439,7 +441,7 @@ impl Peers {
                     daemon.unresponsive(key, &reason);
                 }
             }
-            Effect::Part { peer, part } => self.report(EventKind::Peer(PeerUpdate { peer, part })),
+            Effect::Role { peer, role } => self.report(EventKind::Peer(PeerUpdate { peer, role })),
             Effect::Notice(text) => self.notice(text),
             Effect::Candidates(candidates) => self.scheduler.do_send(candidates),
             Effect::NoneLeft { reason } => self.give_up(reason),
@@ -474,7 +476,7 @@ impl Peers {
     }
 
     /// Seeds the estimate of a peer's speed with the daemon's value from previous runs.
-    fn rate(&self, executor: ExecutorId, key: Option<Fingerprint>) {
+    fn seed_rate(&self, executor: ExecutorId, key: Option<Fingerprint>) {
         if let (Some(key), Some(daemon)) = (key, &self.options.daemon)
             && let Some(permille) = daemon.rate(key)
         {
@@ -504,13 +506,13 @@ impl Actor for Peers {
             Some(Duration::ZERO) => self.begin(context),
             Some(after) => {
                 let seconds = after.as_secs();
-                self.all_idle(&format!(
+                self.report_all_idle(&format!(
                     "the run was too short: peers are used after {seconds} s (--network-min-seconds)"
                 ));
                 context.run_later(after, Self::begin);
             }
             None => {
-                self.all_idle(
+                self.report_all_idle(
                     "the run was too short to benefit from it (--network-min-seconds 0 uses peers immediately)",
                 );
                 self.estimate(reactor_now(), None, context);
@@ -527,7 +529,7 @@ impl Handler<Scanned> for Peers {
         match scanned {
             _ if self.over => {}
             _ if self.job.is_some() => self.rescanned(scanned, context),
-            Ok(inputs) => self.count(inputs, context),
+            Ok(inputs) => self.count_tests_and_bring_in(inputs, context),
             Err(error) => self.handle(Input::Unusable(error.to_string()), context),
         }
     }
@@ -566,7 +568,7 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEventKind::Waits { ahead } => self.handle(Input::Waits { peer, ahead }, context),
             ProxyEventKind::Joined { key, sent, after } => {
                 self.handle(Input::Joined { peer, sent, after }, context);
-                self.rate(executor, key);
+                self.seed_rate(executor, key);
                 // Only record the join time of a daemon. A worker may have waited in a queue, which
                 // would distort the estimate.
                 if let Some(since) = self.joining_since.take()

@@ -166,11 +166,11 @@ pub enum Effect {
         reason: String,
     },
     /// Record a change in a peer's participation, for the summary.
-    Part {
+    Role {
         /// The peer's name.
         peer: String,
         /// The change.
-        part: PeerRole,
+        role: PeerRole,
     },
     /// Show a notice to the user.
     Notice(String),
@@ -265,16 +265,16 @@ impl Need {
 
 impl RunPeer {
     /// Returns the effect that records this change for the summary.
-    fn part(&self, part: PeerRole) -> Effect {
-        Effect::Part {
+    fn role(&self, role: PeerRole) -> Effect {
+        Effect::Role {
             peer: self.target.name.clone(),
-            part,
+            role,
         }
     }
 
     /// Returns the effect that records why the peer is idle.
     fn idle(&self, reason: String) -> Effect {
-        self.part(PeerRole::Idle { reason })
+        self.role(PeerRole::Idle { reason })
     }
 
     /// Whether there is evidence that the peer is up. `answered` means that the last dial
@@ -593,7 +593,7 @@ impl PeersCore {
             // Dialling a machine that is down takes seconds to fail, so replace each failed dial
             // with two new ones.
             0 => MIN_PEERS + self.peers.iter().filter(|peer| peer.seems_down()).count(),
-            here => MIN_PEERS.saturating_sub(here),
+            active_peers => MIN_PEERS.saturating_sub(active_peers),
         };
         let more = wanted
             .max(fewest)
@@ -618,7 +618,7 @@ impl PeersCore {
             target: peer.target.clone(),
         });
         if first {
-            effects.push(peer.part(PeerRole::Asked));
+            effects.push(peer.role(PeerRole::Asked));
         }
     }
 
@@ -643,7 +643,7 @@ impl PeersCore {
         // Don't let the dials that failed while the peer was away increase its next backoff.
         peer.dials = peer.dials.min(peer.fruitless_joins);
         self.last_peer_left_at = None;
-        self.awaits_workers |= peer.target.reach.joins();
+        self.awaits_workers |= peer.target.reach.is_listen_worker();
         let name = &peer.target.name;
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
@@ -653,7 +653,7 @@ impl PeersCore {
                 after.as_secs_f64()
             ),
         };
-        effects.push(peer.part(PeerRole::Joined { sent }));
+        effects.push(peer.role(PeerRole::Joined { sent }));
         effects.push(Effect::Notice(text));
     }
 
@@ -688,7 +688,7 @@ impl PeersCore {
         end: ProxyEnd,
         effects: &mut Vec<Effect>,
     ) {
-        let here = self.count_active();
+        let active_peers = self.count_active();
         let Some(peer) = self.peers.get_mut(number) else {
             return;
         };
@@ -703,7 +703,7 @@ impl PeersCore {
             if now.saturating_duration_since(since) >= BACKOFF_RESET_AFTER {
                 peer.dials = 0;
             }
-            if here == 1 {
+            if active_peers == 1 {
                 self.last_peer_left_at = Some(now);
             }
         }
@@ -723,7 +723,7 @@ impl PeersCore {
         self.redial_or_give_up(now, number, &end, key.is_some(), reason, effects);
         self.dial_reserve(0, effects);
         self.check_peers_remaining(effects);
-        if here > 0 && self.need(now).is_urgent() && !self.none_left {
+        if active_peers > 0 && self.need(now).is_urgent() && !self.none_left {
             let seconds = self.wait.as_secs();
             effects.push(Effect::Notice(format!(
                 "no peer is left: waiting up to {seconds} s for one to answer (--infra-wait)"
@@ -782,12 +782,12 @@ impl PeersCore {
                 );
                 if end.joined {
                     peer.left = Some((now, reason.clone()));
-                    effects.push(peer.part(PeerRole::Out { reason }));
+                    effects.push(peer.role(PeerRole::Out { reason }));
                 } else if !peer.seems_alive(answered) && peer.dials == 1 {
                     effects.push(Effect::Notice(format!(
                         "{name} is not used for now: {reason}"
                     )));
-                    effects.push(peer.part(PeerRole::Out { reason }));
+                    effects.push(peer.role(PeerRole::Out { reason }));
                 } else if !peer.has_joined && peer.seems_alive(answered) {
                     effects.push(peer.idle(reason));
                 }
@@ -829,7 +829,7 @@ impl PeersCore {
         let line = format!("{} {used}: {reason}", peer.target.name);
         // The pilots of a job tend to fail in the same way, so report each reason only once.
         let is_reported = peer.target.reach.is_awaited() && !self.shown.insert(reason.clone());
-        effects.push(peer.part(PeerRole::Out { reason }));
+        effects.push(peer.role(PeerRole::Out { reason }));
         if is_reported {
             return;
         }
@@ -869,7 +869,7 @@ impl PeersCore {
     fn is_joining(&self, number: usize) -> bool {
         let peer = &self.peers[number];
         let is_delayed = peer.target.reach.is_awaited() || self.connected_waiting.contains(&number);
-        !peer.has_joined && peer.dials <= 1 && (peer.target.reach.joins() || !is_delayed)
+        !peer.has_joined && peer.dials <= 1 && (peer.target.reach.is_listen_worker() || !is_delayed)
     }
 
     /// Returns the number of peers that are running tests or might still do so.
@@ -877,7 +877,7 @@ impl PeersCore {
         let is_out = |peer: &RunPeer| match peer.state {
             PeerState::GivenUp | PeerState::Dismissed => true,
             PeerState::Active(_) => false,
-            _ => peer.target.reach.joins() && !self.awaits_workers,
+            _ => peer.target.reach.is_listen_worker() && !self.awaits_workers,
         };
         let known = self.peers.iter().filter(|peer| !is_out(peer)).count();
         known + usize::from(self.awaits_workers)
@@ -925,7 +925,8 @@ fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Insta
     // daemon, which reported every peer with a known key as usable. Otherwise a single failed dial
     // to each peer would end the run.
     let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
-    let may_come = is_vouched_for || peer.is_specified_by_address() || peer.target.reach.joins();
+    let may_come =
+        is_vouched_for || peer.is_specified_by_address() || peer.target.reach.is_listen_worker();
     if !end.again || !(peer.seems_alive(answered) || may_come) {
         return Redial::GiveUp;
     }

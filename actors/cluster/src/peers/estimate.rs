@@ -48,11 +48,12 @@ impl JoinTime {
     }
 
     pub(super) fn expected(&self) -> Duration {
-        let own = self
+        let last_join = self
             .records()
             .into_iter()
-            .find(|record| self.is_own(record));
-        own.and_then(|record| record.last_chunk().copied())
+            .find(|record| self.is_for_this_tree(record));
+        last_join
+            .and_then(|record| record.last_chunk().copied())
             .map_or(DEFAULT_JOIN_TIME, |millis| {
                 Duration::from_millis(u32::from_be_bytes(millis).into())
             })
@@ -65,7 +66,7 @@ impl JoinTime {
         let others = self
             .records()
             .into_iter()
-            .filter(|record| !self.is_own(record))
+            .filter(|record| !self.is_for_this_tree(record))
             .take(MAX_TREES - 1);
         let body: Vec<u8> = self.tree.0[..8]
             .iter()
@@ -78,7 +79,7 @@ impl JoinTime {
         }
     }
 
-    fn is_own(&self, record: &[u8; RECORD_SIZE]) -> bool {
+    fn is_for_this_tree(&self, record: &[u8; RECORD_SIZE]) -> bool {
         record[..8] == self.tree.0[..8]
     }
 

@@ -94,7 +94,7 @@ pub struct JobInputs {
     /// Total bytes of packs sent to peers with daemons.
     packed: Cell<u64>,
     /// Cached packs for workers.
-    kept: Arc<Mutex<PackCache>>,
+    pack_cache: Arc<Mutex<PackCache>>,
 }
 
 impl JobInputs {
@@ -107,7 +107,7 @@ impl JobInputs {
             exchange: RefCell::default(),
             requesters: RefCell::default(),
             packed: Cell::default(),
-            kept: Arc::default(),
+            pack_cache: Arc::default(),
         }
     }
 
@@ -229,11 +229,11 @@ pub struct PeerProxy {
     core: ProxyCore,
     link: Option<Addr<Link<WorkMessage>>>,
     /// The channel that replaces the link if the peer is a gateway.
-    orders: Option<mpsc::UnboundedSender<WorkMessage>>,
+    to_gateway: Option<mpsc::UnboundedSender<WorkMessage>>,
     /// The task that starts a worker.
     launch: Option<SpawnHandle>,
     /// The key of the peer's daemon, and the exporter value of the connection.
-    peer: Option<(Fingerprint, [u8; 32])>,
+    daemon_link: Option<(Fingerprint, [u8; 32])>,
     /// The number of job slots that the peer announced in its `Hello`.
     slots: usize,
     transfer: Transfer,
@@ -271,9 +271,9 @@ impl PeerProxy {
             scan,
             core,
             link: None,
-            orders: None,
+            to_gateway: None,
             launch: None,
-            peer: None,
+            daemon_link: None,
             slots: 0,
             transfer: Transfer::default(),
             packing: Packing::default(),
@@ -299,7 +299,7 @@ impl PeerProxy {
 
     /// Returns the key that the peer presented, if a link was established.
     fn key(&self) -> Option<Fingerprint> {
-        self.peer.map(|(key, _)| key)
+        self.daemon_link.map(|(key, _)| key)
     }
 
     fn report(&self, kind: ProxyEventKind) {
@@ -348,7 +348,7 @@ impl PeerProxy {
 
     fn send_packet(&mut self, context: &mut Context<Self>) {
         let anybody = Identity::anonymous();
-        let (identity, peer) = match self.peer {
+        let (identity, peer) = match self.daemon_link {
             Some(peer) => (&*self.job.dialler.identity, peer),
             None => (&anybody, (anybody.fingerprint(), [0; 32])),
         };
@@ -364,7 +364,7 @@ impl PeerProxy {
     fn send(&self, message: WorkMessage) {
         if let Some(link) = &self.link {
             link.do_send(SendMessage(message));
-        } else if let Some(orders) = &self.orders {
+        } else if let Some(orders) = &self.to_gateway {
             let _ = orders.send(message);
         }
     }
@@ -388,7 +388,7 @@ impl PeerProxy {
 
     /// Offers the peer to the scheduler, and its blobs to other peers.
     fn join(&mut self, credit: usize, context: &mut Context<Self>) {
-        if let Some((key, job)) = self.peer {
+        if let Some((key, job)) = self.daemon_link {
             self.inputs
                 .exchange(|exchange| exchange.ready(self.executor, Holder { key, job }));
         }
@@ -418,7 +418,7 @@ impl PeerProxy {
                 .map_or(CloseReason::RunOver, CloseReason::Other);
             link.do_send(Close { reason });
         }
-        self.orders = None;
+        self.to_gateway = None;
         if let Some(launch) = self.launch.take() {
             context.cancel_future(launch);
         }
@@ -462,7 +462,7 @@ impl CoreActor for PeerProxy {
                 // Workers cannot reach one another, so only peers with daemons exchange large
                 // blobs.
                 let large = |digest: &Digest| {
-                    self.peer.is_some() && self.inputs.tree.size(digest) >= LARGE_BLOB
+                    self.daemon_link.is_some() && self.inputs.tree.size(digest) >= LARGE_BLOB
                 };
                 let (large, small) = digests.into_iter().partition::<Vec<_>, _>(large);
                 self.send_directly(small, context);
@@ -503,7 +503,7 @@ impl CoreActor for PeerProxy {
             }
             Effect::Notice(text) => self.report(ProxyEventKind::Notice(text)),
             Effect::Draining => self.report(ProxyEventKind::Draining),
-            Effect::News(mut kind) => {
+            Effect::ToScheduler(mut kind) => {
                 if let ExecutorEventKind::Finished { lease, ending } = &mut kind
                     && let Some(changed) = self.changed.remove(lease)
                 {
@@ -531,16 +531,16 @@ impl Handler<LinkUpdate<WorkMessage>> for PeerProxy {
     fn handle(&mut self, update: LinkUpdate<WorkMessage>, context: &mut Self::Context) {
         let input = match update.what {
             LinkEvent::Up(up) => {
-                self.peer =
+                self.daemon_link =
                     matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
                 self.report_pilot_node(&up.hello.name);
-                if self.target.reach.joins() {
+                if self.target.reach.is_listen_worker() {
                     self.report(ProxyEventKind::Connected);
                 }
                 self.slots = up.hello.jobs as usize;
                 self.inputs = Rc::clone(self.scan.for_arch(&up.hello.arch));
-                if self.peer.is_none() {
-                    self.packing.kept = Some(Arc::clone(&self.inputs.kept));
+                if self.daemon_link.is_none() {
+                    self.packing.pack_cache = Some(Arc::clone(&self.inputs.pack_cache));
                 }
                 for caveat in caveats(&up.hello) {
                     self.report(ProxyEventKind::Caveat(caveat));
@@ -731,7 +731,7 @@ impl PeerProxy {
             orders,
             events,
         });
-        self.orders = Some(to_gateway);
+        self.to_gateway = Some(to_gateway);
         // Make the run's shutdown wait for the gateway, as it does for a link.
         let proxy = context.address();
         let open = self.job.dialler.settings.open.enter();
@@ -795,7 +795,7 @@ impl PeerProxy {
     /// Sends the requested blobs. A worker that needs a large transfer first waits for its turn.
     fn send_in_turn(&mut self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let is_large = self.transfer.outstanding() >= turns::MIN_BYTES;
-        if self.packing.kept.is_none() || !is_large || matches!(self.turn, Turn::Taken(_)) {
+        if self.packing.pack_cache.is_none() || !is_large || matches!(self.turn, Turn::Taken(_)) {
             self.send_blobs(asked, context);
             return;
         }
@@ -885,7 +885,7 @@ impl Handler<Parcel> for PeerProxy {
         };
         let packed = packed as u64;
         self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
-        if self.peer.is_some() {
+        if self.daemon_link.is_some() {
             self.inputs.packed.update(|before| before + packed);
         }
         self.send(message);
@@ -897,13 +897,15 @@ impl Handler<Parcel> for PeerProxy {
 impl PeerProxy {
     /// Asks the exchange to choose sources for large blobs.
     fn exchange_large(&mut self, digests: &[Digest], context: &mut Context<Self>) {
-        let Some((key, job)) = self.peer else { return };
-        let own = context.address().recipient();
+        let Some((key, job)) = self.daemon_link else {
+            return;
+        };
+        let requester = context.address().recipient();
         let earlier = self
             .inputs
             .requesters
             .borrow_mut()
-            .insert(self.executor, own);
+            .insert(self.executor, requester);
         if earlier.is_none() {
             run_later(context, HEARTBEAT_CHECK_INTERVAL, Self::check_heartbeat);
         }
@@ -948,7 +950,7 @@ impl PeerProxy {
 
     fn set_silent(&self, silent: bool) {
         self.inputs
-            .exchange(|exchange| exchange.silent(self.executor, silent));
+            .exchange(|exchange| exchange.set_silent(self.executor, silent));
     }
 }
 
@@ -958,7 +960,7 @@ impl Handler<BlobSource> for PeerProxy {
     fn handle(&mut self, source: BlobSource, context: &mut Self::Context) {
         match source {
             _ if self.core.is_over() => {}
-            BlobSource::Own(digests) => self.send_directly(digests, context),
+            BlobSource::Direct(digests) => self.send_directly(digests, context),
             BlobSource::Elsewhere(digests, Holder { key, job }) => {
                 let Some(fetcher) = self.key() else { return };
                 log::debug!(

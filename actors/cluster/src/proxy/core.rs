@@ -141,7 +141,7 @@ pub enum Effect {
     /// The peer has sent its first result.
     Worked,
     /// Report to the scheduler. Only after [`Effect::Join`].
-    News(ExecutorEventKind),
+    ToScheduler(ExecutorEventKind),
     /// The proxy has ended. This is the last effect.
     Over(ProxyEnd),
 }
@@ -200,9 +200,9 @@ enum LeaseState {
 pub struct ProxyCore {
     state: ProxyState,
     /// Whether it has been reported that the peer is busy with other clients.
-    waits: bool,
+    reported_busy: bool,
     /// Whether it has been reported that the peer is draining.
-    drains: bool,
+    reported_draining: bool,
     /// Whether the peer left gracefully after its last test.
     has_drained: bool,
     share: KnownShare,
@@ -280,7 +280,7 @@ impl ProxyCore {
                 self.give_up(reason, effects);
             }
             Input::Suspected(suspected) if self.state == ProxyState::Serving => {
-                effects.push(Effect::News(if suspected {
+                effects.push(Effect::ToScheduler(if suspected {
                     ExecutorEventKind::Suspected
                 } else {
                     ExecutorEventKind::Recovered
@@ -323,8 +323,8 @@ impl ProxyCore {
             }
         }
         let awaited = match self.state {
-            ProxyState::Queued if self.drains => Awaited::Drain,
-            ProxyState::Queued if self.waits => Awaited::Turn,
+            ProxyState::Queued if self.reported_draining => Awaited::Drain,
+            ProxyState::Queued if self.reported_busy => Awaited::Turn,
             ProxyState::Queued | ProxyState::Preparing => Awaited::Ready,
             ProxyState::Serving if has_tests && self.share.is_partial() => Awaited::Slot,
             ProxyState::Serving if has_tests => Awaited::Result,
@@ -350,8 +350,8 @@ impl ProxyCore {
                 self.stall.progressed();
                 effects.push(Effect::SendPacket);
             }
-            (WorkMessage::Queue { ahead }, ProxyState::Queued) if !self.waits => {
-                self.waits = true;
+            (WorkMessage::Queue { ahead }, ProxyState::Queued) if !self.reported_busy => {
+                self.reported_busy = true;
                 effects.push(Effect::Waits { ahead });
             }
             // The queue position changes as other clients connect and leave, so only the first one
@@ -359,8 +359,8 @@ impl ProxyCore {
             (WorkMessage::Queue { .. }, _) => {}
             (WorkMessage::Share(share), ProxyState::Serving) => self.share.set(share, effects),
             (WorkMessage::Draining, _) => {
-                if !self.drains {
-                    self.drains = true;
+                if !self.reported_draining {
+                    self.reported_draining = true;
                     effects.push(Effect::Draining);
                 }
             }
@@ -391,11 +391,11 @@ impl ProxyCore {
             }
             (WorkMessage::Ready { credit }, ProxyState::Serving) => {
                 self.has_credit = credit > 0;
-                effects.push(Effect::News(ExecutorEventKind::Ready {
+                effects.push(Effect::ToScheduler(ExecutorEventKind::Ready {
                     credit: bounded(credit),
                 }));
             }
-            (WorkMessage::News(updates), ProxyState::Serving) => {
+            (WorkMessage::Updates(updates), ProxyState::Serving) => {
                 for update in updates {
                     self.on_lease_update(update, effects);
                     if self.is_over() {
@@ -430,7 +430,7 @@ impl ProxyCore {
                     let name = case.name.clone();
                     let timeout = case.timeout;
                     let lease = LeaseId(lease);
-                    effects.push(Effect::News(ExecutorEventKind::Started {
+                    effects.push(Effect::ToScheduler(ExecutorEventKind::Started {
                         lease,
                         name,
                         timeout,
@@ -467,7 +467,10 @@ impl ProxyCore {
                 return;
             }
         };
-        effects.push(Effect::News(ExecutorEventKind::Queued { lease, queued }));
+        effects.push(Effect::ToScheduler(ExecutorEventKind::Queued {
+            lease,
+            queued,
+        }));
         // A peer without credit will not be given the test again, so it is allowed to return it.
         let is_withdrawn = was_withdrawn || (!self.has_credit && ending == RemoteEnding::Withdrawn);
         let ending = lease_result(case, ending, is_withdrawn, self.output_cap);
@@ -541,7 +544,7 @@ impl ProxyCore {
     }
 
     fn withdraw(&mut self, leases: Vec<LeaseId>, effects: &mut Vec<Effect>) {
-        let mut there = Vec::new();
+        let mut sent_leases = Vec::new();
         for lease in leases {
             match self.leases.get_mut(&lease) {
                 Some(LeaseState::Making) => {
@@ -550,13 +553,13 @@ impl ProxyCore {
                 }
                 Some(LeaseState::Sent { withdrawn, .. }) if !*withdrawn => {
                     *withdrawn = true;
-                    there.push(lease.0);
+                    sent_leases.push(lease.0);
                 }
                 // Already completed or withdrawn.
                 _ => {}
             }
         }
-        for leases in there.chunks(MAX_LEASES) {
+        for leases in sent_leases.chunks(MAX_LEASES) {
             effects.push(Effect::Send(WorkMessage::Withdraw(leases.to_vec())));
         }
     }
@@ -605,9 +608,12 @@ impl ProxyCore {
         self.state = ProxyState::Over;
         self.leases.clear();
         if joined && self.has_drained {
-            effects.push(Effect::News(ExecutorEventKind::Drained));
+            effects.push(Effect::ToScheduler(ExecutorEventKind::Drained));
         } else if joined {
-            effects.push(Effect::News(ExecutorEventKind::end(death, reason.clone())));
+            effects.push(Effect::ToScheduler(ExecutorEventKind::end(
+                death,
+                reason.clone(),
+            )));
         }
         effects.push(Effect::Over(ProxyEnd {
             reason: Some(reason),
@@ -631,7 +637,7 @@ impl ProxyCore {
 }
 
 fn answer(lease: LeaseId, ending: LeaseResult) -> Effect {
-    Effect::News(ExecutorEventKind::Finished { lease, ending })
+    Effect::ToScheduler(ExecutorEventKind::Finished { lease, ending })
 }
 
 fn withdrawn(lease: LeaseId) -> Effect {
@@ -717,12 +723,12 @@ fn may_come_back(end: &End) -> bool {
     match end {
         End::Unreachable(_)
         | End::PortClosed
-        | End::Checked
-        | End::Insecure(_)
-        | End::Late(_)
+        | End::PortProbe
+        | End::TlsFailed(_)
+        | End::TimedOut(_)
         | End::Cut(_)
         | End::Silent(_)
-        | End::Crowded(_)
+        | End::SendQueueFull(_)
         | End::ByeByPeer(_) => true,
         End::OtherKey { .. }
         | End::RefusedByUs { .. }
@@ -747,7 +753,7 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Ready { .. } => "Ready",
         WorkMessage::Assign(_) => "Assign",
         WorkMessage::Withdraw(_) => "Withdraw",
-        WorkMessage::News(_) => "News",
+        WorkMessage::Updates(_) => "Updates",
         WorkMessage::Elsewhere { .. } => "Elsewhere",
         WorkMessage::Fetch { .. } => "Fetch",
         WorkMessage::Done => "Done",
@@ -763,7 +769,7 @@ fn kind(message: &WorkMessage) -> &'static str {
 struct KnownShare {
     current: Option<Share>,
     reported: Option<Share>,
-    quiet: u32,
+    ticks_until_notice: u32,
 }
 
 impl KnownShare {
@@ -779,14 +785,14 @@ impl KnownShare {
     }
 
     fn tick(&mut self, effects: &mut Vec<Effect>) {
-        self.quiet = self.quiet.saturating_sub(1);
+        self.ticks_until_notice = self.ticks_until_notice.saturating_sub(1);
         self.report_if_due(effects);
     }
 
     fn report_if_due(&mut self, effects: &mut Vec<Effect>) {
-        if self.quiet == 0 && self.reported != self.current {
+        if self.ticks_until_notice == 0 && self.reported != self.current {
             self.reported = self.current;
-            self.quiet = QUIET_TICKS;
+            self.ticks_until_notice = QUIET_TICKS;
             effects.push(Effect::Notice(self.text()));
         }
     }

@@ -34,7 +34,7 @@ pub struct Holder {
 #[rtype(result = "()")]
 pub enum BlobSource {
     /// This machine sends them.
-    Own(Vec<Digest>),
+    Direct(Vec<Digest>),
     /// The peer fetches them from another peer.
     Elsewhere(Vec<Digest>, Holder),
 }
@@ -60,7 +60,7 @@ struct ExchangePeer {
 enum SourceState {
     Waits,
     /// The blob comes from this machine.
-    Own,
+    Direct,
     /// The blob is fetched from that peer.
     From(ExecutorId),
 }
@@ -132,7 +132,7 @@ impl Exchange {
             match asker.blobs.get_mut(digest) {
                 Some(state) => {
                     failed.extend(state.holder());
-                    *state = SourceState::Own;
+                    *state = SourceState::Direct;
                     again.push(*digest);
                 }
                 None => {
@@ -147,7 +147,7 @@ impl Exchange {
         }
         let mut assignments = self.assign_waiting();
         if !again.is_empty() {
-            assignments.push((peer, BlobSource::Own(again)));
+            assignments.push((peer, BlobSource::Direct(again)));
         }
         assignments
     }
@@ -174,7 +174,7 @@ impl Exchange {
     /// machine must now send.
     pub fn stop_waiting(&mut self, peer: ExecutorId) -> Vec<Digest> {
         match self.peers.get_mut(&peer) {
-            Some(peer) => peer.assign(SourceState::Own, |_| true),
+            Some(peer) => peer.assign(SourceState::Direct, |_| true),
             None => Vec::new(),
         }
     }
@@ -187,7 +187,7 @@ impl Exchange {
     }
 
     /// Records whether a peer is unresponsive, and reassigns the waiting blobs accordingly.
-    pub fn silent(&mut self, peer: ExecutorId, silent: bool) -> SourceAssignments {
+    pub fn set_silent(&mut self, peer: ExecutorId, silent: bool) -> SourceAssignments {
         let Some(peer) = self
             .peers
             .get_mut(&peer)
@@ -218,9 +218,9 @@ impl Exchange {
             let Some((&(served, from), &holder)) = holders.first_key_value() else {
                 // No peer can serve yet. Send each blob directly to the first peer that needs it,
                 // and let the others wait for that peer.
-                let blobs = peer.assign(SourceState::Own, |digest| underway.insert(digest));
+                let blobs = peer.assign(SourceState::Direct, |digest| underway.insert(digest));
                 if !blobs.is_empty() {
-                    assignments.push((number, BlobSource::Own(blobs)));
+                    assignments.push((number, BlobSource::Direct(blobs)));
                 }
                 continue;
             };
@@ -239,12 +239,12 @@ impl Exchange {
 
     /// Returns the peers that can serve blobs, least busy first.
     fn holders(&self) -> BTreeMap<(usize, ExecutorId), Holder> {
-        let heard = || self.peers.iter().filter(|(_, peer)| !peer.silent);
+        let responsive = || self.peers.iter().filter(|(_, peer)| !peer.silent);
         let mut served: BTreeMap<ExecutorId, usize> = BTreeMap::new();
-        for holder in heard().flat_map(|(_, peer)| peer.holders()) {
+        for holder in responsive().flat_map(|(_, peer)| peer.holders()) {
             *served.entry(holder).or_default() += 1;
         }
-        heard()
+        responsive()
             .filter(|(_, peer)| peer.serves)
             .map(|(number, peer)| {
                 (
@@ -278,7 +278,7 @@ mod tests {
     }
 
     fn own(number: u32) -> (ExecutorId, BlobSource) {
-        (ExecutorId(number), BlobSource::Own(vec![digest(1)]))
+        (ExecutorId(number), BlobSource::Direct(vec![digest(1)]))
     }
 
     fn from(number: u32, there: u32) -> (ExecutorId, BlobSource) {
@@ -345,13 +345,13 @@ mod tests {
     fn nobody_waits_for_a_silent_peer() {
         let mut exchange = Exchange::default();
         (1..=7).for_each(|number| drop(asks(&mut exchange, number, 1)));
-        assert_eq!(exchange.silent(ExecutorId(1), true), [own(2)]);
+        assert_eq!(exchange.set_silent(ExecutorId(1), true), [own(2)]);
         assert_eq!(
             exchange.ready(ExecutorId(2), holder(2)),
             [from(3, 2), from(4, 2), from(5, 2)]
         );
-        assert_eq!(exchange.silent(ExecutorId(6), true), []);
-        assert_eq!(exchange.silent(ExecutorId(3), true), [from(7, 2)]);
+        assert_eq!(exchange.set_silent(ExecutorId(6), true), []);
+        assert_eq!(exchange.set_silent(ExecutorId(3), true), [from(7, 2)]);
     }
 
     #[test]
@@ -399,7 +399,7 @@ mod tests {
             let mut gone = BTreeSet::new();
             let note = |assignments: SourceAssignments, assigned: &mut BTreeMap<_, BTreeSet<_>>| {
                 for (number, source) in assignments {
-                    let (BlobSource::Own(blobs) | BlobSource::Elsewhere(blobs, _)) = source;
+                    let (BlobSource::Direct(blobs) | BlobSource::Elsewhere(blobs, _)) = source;
                     assigned.entry(number).or_default().extend(blobs);
                 }
             };
@@ -429,7 +429,7 @@ mod tests {
             for number in numbers {
                 let blobs = exchange.stop_waiting(number);
                 if !blobs.is_empty() {
-                    note(vec![(number, BlobSource::Own(blobs))], &mut assigned);
+                    note(vec![(number, BlobSource::Direct(blobs))], &mut assigned);
                 }
                 prop_assert_eq!(assigned.get(&number), asked.get(&number));
             }

@@ -30,7 +30,7 @@ const STEPS: [Effort; 16] = {
 const FIRST_STEP: usize = 5;
 
 /// Maximum bytes of packs that a run caches for later workers.
-const MAX_KEPT_BYTES: usize = 96 << 20;
+const MAX_CACHED_BYTES: usize = 96 << 20;
 
 /// Packs built for workers, keyed by the requested blobs. Workers in the same pool make identical
 /// requests.
@@ -51,7 +51,7 @@ pub(super) struct Packing {
     /// The blobs that were sent as deltas. If the peer requests one again, it is sent in full.
     patched: Arc<Mutex<BTreeSet<Digest>>>,
     /// The shared pack cache, if the peer is a worker.
-    pub(super) kept: Option<Arc<Mutex<PackCache>>>,
+    pub(super) pack_cache: Option<Arc<Mutex<PackCache>>>,
 }
 
 /// A message with the content of blobs.
@@ -69,7 +69,7 @@ impl Default for Packing {
             step: Arc::new(FIRST_STEP.into()),
             bases: Vec::new(),
             patched: Arc::default(),
-            kept: None,
+            pack_cache: None,
         }
     }
 }
@@ -113,7 +113,7 @@ impl Packing {
                 _ => whole.push(blob),
             }
         }
-        if self.kept.is_none() {
+        if self.pack_cache.is_none() {
             return self.pack_whole(tree, whole, &mut take).map(drop);
         }
         // Cache each large file separately, since workers differ in which ones they lack.
@@ -135,12 +135,16 @@ impl Packing {
         blobs: Vec<Digest>,
         take: &mut impl FnMut(Parcel) -> bool,
     ) -> Result<bool, SendError> {
-        let kept = self.kept.as_deref();
-        if let Some(packs) = kept.and_then(|kept| lock(kept).packs.get(&blobs).cloned()) {
+        let pack_cache = self.pack_cache.as_deref();
+        if let Some(packs) =
+            pack_cache.and_then(|pack_cache| lock(pack_cache).packs.get(&blobs).cloned())
+        {
             return Ok(packs.iter().all(|pack| take(Parcel::Pack(pack.clone()))));
         }
-        let room = kept.map_or(0, |kept| MAX_KEPT_BYTES.saturating_sub(lock(kept).bytes));
-        let mut made = kept.map(|_| Vec::new());
+        let room = pack_cache.map_or(0, |pack_cache| {
+            MAX_CACHED_BYTES.saturating_sub(lock(pack_cache).bytes)
+        });
+        let mut made = pack_cache.map(|_| Vec::new());
         let mut made_bytes = 0;
         let mut packs = Packs::new(tree, blobs.iter().copied())?;
         loop {
@@ -163,10 +167,10 @@ impl Packing {
                 return Ok(false);
             }
         }
-        if let (Some(kept), Some(made)) = (kept, made) {
-            let mut kept = lock(kept);
-            if kept.packs.insert(blobs, made.into()).is_none() {
-                kept.bytes += made_bytes;
+        if let (Some(pack_cache), Some(made)) = (pack_cache, made) {
+            let mut pack_cache = lock(pack_cache);
+            if pack_cache.packs.insert(blobs, made.into()).is_none() {
+                pack_cache.bytes += made_bytes;
             }
         }
         Ok(true)

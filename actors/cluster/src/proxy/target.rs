@@ -54,7 +54,7 @@ impl Reach {
     }
 
     /// Whether this is a worker that connected through `--listen`.
-    pub fn joins(&self) -> bool {
+    pub fn is_listen_worker(&self) -> bool {
         matches!(self, Self::Worker(WorkerStart::Joins(_)))
     }
 }
@@ -81,7 +81,7 @@ impl Target {
 pub struct PeerNames<'a> {
     /// How many trusted peers have each name.
     trusted: BTreeMap<&'a str, usize>,
-    own: String,
+    own_host_name: String,
 }
 
 impl<'a> PeerNames<'a> {
@@ -98,7 +98,7 @@ impl<'a> PeerNames<'a> {
         }
         Self {
             trusted,
-            own: host_name(),
+            own_host_name: host_name(),
         }
     }
 
@@ -112,7 +112,11 @@ impl<'a> PeerNames<'a> {
             || peer.fingerprint.short(),
             |address| shown_address(&address),
         );
-        match peer.name.as_deref().filter(|name| *name != self.own) {
+        match peer
+            .name
+            .as_deref()
+            .filter(|name| *name != self.own_host_name)
+        {
             None => place,
             Some(name) if self.trusted.get(name).is_some_and(|peers| *peers > 1) => {
                 format!("{name} ({place})")
@@ -193,7 +197,7 @@ mod tests {
             peer(7, Some("beta"), Some("10.0.0.7:9992"), false),
         ];
         let names = PeerNames {
-            own: "vm".into(),
+            own_host_name: "vm".into(),
             ..PeerNames::new(&peers)
         };
         assert_eq!(

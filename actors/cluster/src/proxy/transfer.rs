@@ -17,7 +17,7 @@ pub enum Input {
     Asked,
     /// Blobs to be sent from this machine.
     Queue {
-        /// The blobs to send. Must not be empty.
+        /// The blobs to send. Empty for a gateway, which uploads them itself.
         digests: Vec<Digest>,
         /// The total size of the blobs, unpacked.
         bytes: u64,

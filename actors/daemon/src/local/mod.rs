@@ -147,7 +147,7 @@ impl LocalHandler {
         match question {
             Question::Overview => Box::pin(
                 self.ask_status()
-                    .map(|(own, _), _, _| Answer::Overview(Box::new(own))),
+                    .map(|(overview, _), _, _| Answer::Overview(Box::new(overview))),
             ),
             Question::Activities => map_reply(status.send(GetActivities), |activities| {
                 Answer::Activities(Box::new(activities))
@@ -163,7 +163,7 @@ impl LocalHandler {
                     begun.map_or_else(refused, |()| Answer::Done)
                 })
             }
-            Question::PairingNews { after } => {
+            Question::PairingEvents { after } => {
                 let after = usize::try_from(after).unwrap_or(usize::MAX);
                 map_reply(pairing.send(GetPairingEvents { after }), Answer::Pairing)
             }
@@ -234,7 +234,7 @@ impl LocalHandler {
             Question::Shutdown => {
                 log::info!(target: "local", "shutdown requested");
                 // The answer is still sent, because the daemon stops this actor last.
-                self.watch.send(DaemonEvent::Asked);
+                self.watch.send(DaemonEvent::ShutdownRequested);
                 immediate(Answer::Done)
             }
         }
@@ -263,12 +263,14 @@ impl LocalHandler {
 
     /// Approves the key with the fingerprint that the user specified. The key must be known to the
     /// trust store or have been announced through discovery.
-    fn approve_known(&self, name: Fingerprint) -> AnswerFuture {
-        let heard = self.dependencies.registry.send(GetAnnouncedKey(name));
-        Box::pin(wrap_future(heard).then(move |heard, this: &mut Self, _| {
-            let heard = heard.ok().flatten();
-            this.ask_trust(heard.map_or(Command::ApproveKnown(name), Command::Approve))
-        }))
+    fn approve_known(&self, key: Fingerprint) -> AnswerFuture {
+        let announced = self.dependencies.registry.send(GetAnnouncedKey(key));
+        Box::pin(
+            wrap_future(announced).then(move |announced, this: &mut Self, _| {
+                let announced = announced.ok().flatten();
+                this.ask_trust(announced.map_or(Command::ApproveKnown(key), Command::Approve))
+            }),
+        )
     }
 
     fn ask_status(&self) -> ResponseActFuture<Self, (Overview, Vec<PeerView>)> {
@@ -327,7 +329,7 @@ impl LocalHandler {
 
     fn overview(
         &self,
-        shown: PeerSnapshot,
+        snapshot: PeerSnapshot,
         [work, status]: [Option<PortView>; 2],
         clients: ClientLoad,
     ) -> Overview {
@@ -337,8 +339,8 @@ impl LocalHandler {
         let tcp = listening.next().map(|it| port_view("Local TCP", it));
         let ports = [socket, work, status, tcp];
         let mut warnings = self.info.warnings.clone();
-        warnings.extend(shown.trust_snapshot.unsaved_reason);
-        warnings.extend(shown.warnings);
+        warnings.extend(snapshot.trust_snapshot.unsaved_reason);
+        warnings.extend(snapshot.warnings);
         Overview {
             fingerprint: self.info.fingerprint,
             pid: std::process::id(),
@@ -348,9 +350,9 @@ impl LocalHandler {
             jobs: self.info.slots,
             load: self.claims.load(clients, load::average()),
             ports: ports.into_iter().flatten().collect(),
-            discovery: shown.heard,
-            statement: shown.trust_snapshot.statement,
-            trusted: u32::try_from(shown.trust_snapshot.trusted).unwrap_or(u32::MAX),
+            discovery: snapshot.heard,
+            statement: snapshot.trust_snapshot.statement,
+            trusted: u32::try_from(snapshot.trust_snapshot.trusted).unwrap_or(u32::MAX),
             warnings,
             confinement: self.info.confinement,
             name: self.info.name.clone(),

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::pairing::{Commitment, Nonce, PairingCode, PairingMessage};
-use flotilla_messages::port::local::{PairWith, PairedMachine, PairingEvent};
+use flotilla_messages::port::local::{PairWith, PairingEvent, PairingPeer};
 use flotilla_messages::wire::CloseReason;
 use flotilla_net::host_text;
 use flotilla_net::link::{End, LinkId};
@@ -46,7 +46,7 @@ pub enum Input {
         /// The link.
         link: LinkId,
         /// The other machine.
-        caller: RemoteMachine,
+        remote: RemoteMachine,
     },
     /// A message was received.
     Message {
@@ -135,7 +135,7 @@ impl PairingCore {
     /// perform them.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match (input, &mut self.session) {
-            (Input::Up { link, caller }, _) => self.up(now, link, caller, effects),
+            (Input::Up { link, remote }, _) => self.up(now, link, remote, effects),
             (Input::Begin { seed, with }, _) => {
                 self.session = Some(PairingSession::new(now, seed, with));
                 // Ignore the result of any dial that is left over from an earlier session.
@@ -148,7 +148,7 @@ impl PairingCore {
                 session.give_up("", false, effects);
                 self.session = None;
             }
-            (Input::Candidates(candidates), Some(session)) => session.list(candidates),
+            (Input::Candidates(candidates), Some(session)) => session.set_candidates(candidates),
             (Input::Message { link, message }, Some(session)) => {
                 session.message(now, self.own, link, message, effects);
             }
@@ -169,7 +169,7 @@ impl PairingCore {
         self.handle_deadlines(now, effects);
     }
 
-    fn up(&mut self, now: Instant, link: LinkId, caller: RemoteMachine, effects: &mut Vec<Effect>) {
+    fn up(&mut self, now: Instant, link: LinkId, remote: RemoteMachine, effects: &mut Vec<Effect>) {
         let dialled = link == LinkId::Dialled(self.dials);
         if dialled {
             self.dialling = None;
@@ -179,8 +179,8 @@ impl PairingCore {
             fingerprint,
             address,
             name,
-        } = caller;
-        let machine = PairedMachine {
+        } = remote;
+        let machine = PairingPeer {
             key: Some(fingerprint),
             name,
             address: host_text(&address),
@@ -236,7 +236,7 @@ impl PairingCore {
         }
         if session.is_busy() {
             self.next_dial = now + pause;
-        } else if let Some(reason) = session.end(now) {
+        } else if let Some(reason) = session.outcome(now) {
             session.is_over = true;
             session.events.push(PairingEvent::Over { reason });
         } else if session.is_propagating(now) {
@@ -327,7 +327,7 @@ pub struct Candidate {
 #[derive(Debug)]
 struct DialTarget {
     address: SocketAddr,
-    machine: PairedMachine,
+    machine: PairingPeer,
 }
 
 /// One exchange of nonces with one machine.
@@ -337,7 +337,7 @@ struct PairingAttempt {
     link: LinkId,
     key: [u8; 32],
     fingerprint: Fingerprint,
-    machine: PairedMachine,
+    machine: PairingPeer,
     nonce: Nonce,
     commitment: Option<Commitment>,
     code: Option<PairingCode>,
@@ -361,11 +361,11 @@ struct PairingSession {
     /// Number of attempts in which the nonce was revealed and nothing was approved.
     failures: u32,
     /// The machine whose key is being approved.
-    approving: Option<PairedMachine>,
+    approving: Option<PairingPeer>,
     /// Machines for which either user rejected the code.
     declined: BTreeSet<Fingerprint>,
     /// When the last machine was paired.
-    paired: Option<Instant>,
+    last_paired_at: Option<Instant>,
     /// The deadline for the next successful pairing.
     until: Instant,
     /// The failures already reported, as (address, reason) pairs.
@@ -385,7 +385,7 @@ impl PairingSession {
             failures: 0,
             approving: None,
             declined: BTreeSet::new(),
-            paired: None,
+            last_paired_at: None,
             until: now + IDLE_TIMEOUT,
             reported: BTreeSet::new(),
             events: Vec::new(),
@@ -410,7 +410,7 @@ impl PairingSession {
 
     /// Updates the candidates. If there are several, reports them, since the user may have to
     /// choose.
-    fn list(&mut self, candidates: Vec<Candidate>) {
+    fn set_candidates(&mut self, candidates: Vec<Candidate>) {
         let keys = |list: &[Candidate]| {
             list.iter()
                 .map(|candidate| candidate.key)
@@ -441,7 +441,7 @@ impl PairingSession {
     /// through the machines and then through their addresses.
     fn target(&self, turn: u64) -> Option<DialTarget> {
         if let Some(PairWith::Address(address)) = self.with {
-            let machine = PairedMachine {
+            let machine = PairingPeer {
                 key: None,
                 name: None,
                 address: host_text(&address),
@@ -463,14 +463,14 @@ impl PairingSession {
 
     /// Returns `Some` if pairing is over: `Some(None)` on success, otherwise with a user-facing
     /// reason.
-    fn end(&self, now: Instant) -> Option<Option<String>> {
+    fn outcome(&self, now: Instant) -> Option<Option<String>> {
         if self.failures >= MAX_FAILURES {
             let reason =
                 format!("{MAX_FAILURES} attempts failed; run `peerd pair` again to continue");
             return Some(Some(reason));
         }
         let nobody_else = self.with.is_some() || self.eligible().is_empty();
-        match self.paired {
+        match self.last_paired_at {
             Some(_) if self.with.is_some() => Some(None),
             Some(paired) if now >= paired + PROPAGATION_DELAY && nobody_else => Some(None),
             None if nobody_else && !self.declined.is_empty() => {
@@ -486,7 +486,7 @@ impl PairingSession {
 
     /// Whether transitive trust may still be propagating after the last pairing.
     fn is_propagating(&self, now: Instant) -> bool {
-        self.paired
+        self.last_paired_at
             .is_some_and(|paired| now < paired + PROPAGATION_DELAY)
     }
 
@@ -590,7 +590,7 @@ impl PairingSession {
     }
 
     /// Reports why a machine could not be paired, unless the same reason was already reported.
-    fn report(&mut self, machine: &PairedMachine, reason: &str) {
+    fn report(&mut self, machine: &PairingPeer, reason: &str) {
         if self
             .reported
             .insert((machine.address.clone(), reason.to_owned()))
@@ -668,7 +668,7 @@ impl PairingSession {
         };
         match refusal {
             None => {
-                self.paired = Some(now);
+                self.last_paired_at = Some(now);
                 self.until = now + IDLE_TIMEOUT;
                 self.events.push(PairingEvent::Paired { machine });
             }
@@ -682,9 +682,9 @@ impl PairingSession {
 }
 
 impl Candidate {
-    fn machine(&self) -> PairedMachine {
+    fn machine(&self) -> PairingPeer {
         let address = self.addresses.first().map(host_text).unwrap_or_default();
-        PairedMachine {
+        PairingPeer {
             key: Some(self.key),
             name: self.name.clone(),
             address,

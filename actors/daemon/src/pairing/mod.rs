@@ -240,13 +240,13 @@ impl Handler<LinkUpdate<StatusMessage>> for Pairing {
             LinkEvent::Up(up) => {
                 self.links.insert(link, up.link);
                 let name = untrusted_text(&up.hello.name, NAME);
-                let caller = RemoteMachine {
+                let remote = RemoteMachine {
                     key: up.key.to_bytes(),
                     fingerprint: up.peer,
                     address: up.address,
                     name: Some(name).filter(|name| !name.is_empty()),
                 };
-                Input::Up { link, caller }
+                Input::Up { link, remote }
             }
             LinkEvent::Message(StatusMessage::Pairing(message)) => Input::Message { link, message },
             // All other events are ignored on pairing links.

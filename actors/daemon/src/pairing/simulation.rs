@@ -21,7 +21,7 @@ fn address(host: usize) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, host as u8 + 1], 9994))
 }
 
-fn caller(host: usize) -> RemoteMachine {
+fn remote(host: usize) -> RemoteMachine {
     RemoteMachine {
         key: key(host).0,
         fingerprint: key(host),
@@ -115,7 +115,7 @@ impl Network {
                         .push([(host, LinkId::Dialled(number)), (to, accepted)]);
                     let up = |link, from| Input::Up {
                         link,
-                        caller: caller(from),
+                        remote: remote(from),
                     };
                     self.wire.push_back((host, up(LinkId::Dialled(number), to)));
                     self.wire.push_back((to, up(accepted, host)));
@@ -258,7 +258,7 @@ proptest! {
                     let end = End::Cut("gone".to_owned());
                     let LinkId::Accepted(number) = link else { unreachable!() };
                     core.handle(Instant::now(), Input::Ended { link: LinkId::Accepted(number - 1), end }, &mut effects);
-                    Input::Up { link, caller: caller(mallory) }
+                    Input::Up { link, remote: remote(mallory) }
                 }
                 2 => message(Message::Commit(Commitment::new(&key(mallory), &own, &nonce))),
                 3 => message(Message::Reveal(nonce)),
@@ -370,7 +370,7 @@ fn a_machine_in_the_middle_has_one_guess_each_time() {
             let commitment = Commitment::new(&key(mallory), &key(victim.host), &nonce);
             victim.give(Input::Up {
                 link,
-                caller: caller(mallory),
+                remote: remote(mallory),
             });
             assert_eq!(
                 victim.theirs, None,
@@ -412,7 +412,7 @@ fn a_machine_in_the_middle_has_one_guess_each_time() {
 fn only_the_requested_machine_is_paired() {
     let up = |host: usize| Input::Up {
         link: LinkId::Accepted(host as u64),
-        caller: caller(host),
+        remote: remote(host),
     };
     for with in [PairWith::Key(key(1)), PairWith::Address(address(1))] {
         let now = Instant::now();
@@ -438,7 +438,7 @@ fn only_the_requested_machine_is_paired() {
             now,
             Input::Up {
                 link: LinkId::Accepted(9),
-                caller: caller(1),
+                remote: remote(1),
             },
             &mut effects,
         );

@@ -15,7 +15,7 @@ use flotilla_messages::wire::Versions;
 use flotilla_net::discovery::OwnState;
 use flotilla_net::membership::{GoneReason, LinkFeedback, Peer};
 use flotilla_net::trust::identity::AddressBook;
-use flotilla_net::trust::{Decision, IndirectState};
+use flotilla_net::trust::{Decision, UnlinkedPeer};
 
 use super::duplicate_keys::DuplicateKeys;
 use super::neighbours::Neighbours;
@@ -115,7 +115,7 @@ pub enum Input {
     /// If this peer is [spare](PeerRecord::is_spare), dial it now to find out whether and where it
     /// is reachable.
     Needed(Fingerprint),
-    /// The answer to [`Effect::Confirm`].
+    /// The answer to [`Effect::FindUnconfirmed`].
     Unconfirmed(Vec<(u32, Fingerprint)>),
 }
 
@@ -143,7 +143,7 @@ pub enum Effect {
     LimitLinks(bool),
     /// Ask the trust store which of these peers are
     /// [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
-    Confirm(Vec<IndirectState>),
+    FindUnconfirmed(Vec<UnlinkedPeer>),
     /// Send a hint message to a neighbour.
     Tell(Fingerprint, HintMessage),
     /// Resolve this key's host name again, if the user specified one. Answered by
@@ -238,7 +238,7 @@ impl RegistryCore {
             }
             Input::Decision(decision) => self.decided(now, decision, effects),
             Input::OwnKey { key, boot, address } => {
-                if self.duplicate_keys.should_check(now, boot) {
+                if self.duplicate_keys.claim_check(now, boot) {
                     effects.push(Effect::Dial {
                         key,
                         addresses: vec![address],
@@ -275,7 +275,7 @@ impl RegistryCore {
             }
             Input::Service { key, time, refusal } => {
                 self.table
-                    .change(now, key, |record| record.served(time, refusal));
+                    .change(now, key, |record| record.record_service(time, refusal));
             }
             Input::Performance { key, permille } => {
                 self.table
@@ -286,7 +286,7 @@ impl RegistryCore {
                 effects.extend(
                     self.neighbours
                         .indirect_state(now, &self.table)
-                        .map(Effect::Confirm),
+                        .map(Effect::FindUnconfirmed),
                 );
                 self.find(now, effects);
                 self.dial_neighbours(now, effects);
@@ -591,7 +591,7 @@ mod tests {
             addresses,
             last_heard: now,
             contact: Contact::None,
-            distant: false,
+            uses_unicast: false,
         }
     }
 

@@ -50,9 +50,9 @@ impl DuplicateKeys {
             .map(|suppressed| warning(&duplicate) + &suppressed)
     }
 
-    /// Whether to dial the sender of a datagram that carries this machine's key. Only a handshake
-    /// proves that the key is duplicated.
-    pub fn should_check(&mut self, now: Instant, boot: u64) -> bool {
+    /// Returns whether to dial the sender of a datagram that carries this machine's key, and if so
+    /// counts that dial against the rate limit. Only a handshake proves that the key is duplicated.
+    pub fn claim_check(&mut self, now: Instant, boot: u64) -> bool {
         !self.seen.contains_key(&Evidence::OwnKey) && self.checks.pass(now, boot).is_some()
     }
 
@@ -122,7 +122,7 @@ mod tests {
         assert!(
             (1..10).contains(
                 &(0..200)
-                    .filter(|_| duplicate_keys.should_check(now, 7))
+                    .filter(|_| duplicate_keys.claim_check(now, 7))
                     .count()
             )
         );

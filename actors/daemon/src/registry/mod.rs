@@ -220,7 +220,7 @@ impl PeerRegistry {
                     .dependencies
                     .links
                     .do_send(status::Input::LimitLinks(bounded)),
-                Effect::Confirm(peers) => {
+                Effect::FindUnconfirmed(peers) => {
                     let asked =
                         wrap_future::<_, Self>(self.dependencies.trust.send(GetUnconfirmed(peers)));
                     context.spawn(asked.map(|keys, this, context| {

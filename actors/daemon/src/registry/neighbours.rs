@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::Fingerprint;
 use flotilla_net::membership::retry_delay;
-use flotilla_net::trust::IndirectState;
+use flotilla_net::trust::UnlinkedPeer;
 
 use super::table::{PeerRecord, RegistryTable};
 use crate::status::{KEPT_DIALLED, MAX_DIALLED};
@@ -126,11 +126,11 @@ impl Neighbours {
         &mut self,
         now: Instant,
         table: &RegistryTable,
-    ) -> Option<Vec<IndirectState>> {
+    ) -> Option<Vec<UnlinkedPeer>> {
         self.next_check.take_if(|due| *due <= now)?;
         let indirect_state = |key| {
             let record = table.get(&key)?;
-            Some(IndirectState {
+            Some(UnlinkedPeer {
                 key,
                 serial: record.peer.as_ref()?.presence.serial,
                 has_accepted: record.has_accepted(),
@@ -231,7 +231,7 @@ impl Neighbours {
         self.next_check.get_or_insert(now);
         self.need_any(now, 1);
         let distant = table.iter().filter(|(_, record)| {
-            record.is_spare() && record.announced().is_none_or(|peer| peer.distant)
+            record.is_spare() && record.announced().is_none_or(|peer| peer.uses_unicast)
         });
         if let Some((key, _)) = self.random.choice(distant.collect::<Vec<_>>()) {
             self.need(*key);

@@ -59,7 +59,7 @@ impl PeerRecord {
 
     /// Records that the peer rejected a run at `time` (in seconds since 1970) or, without a
     /// `refusal`, that it ran a test.
-    pub fn served(&mut self, time: u64, refusal: Option<String>) {
+    pub fn record_service(&mut self, time: u64, refusal: Option<String>) {
         if let Some(reason) = refusal {
             let in_a_row = self
                 .refusal

@@ -171,7 +171,7 @@ impl Host {
             addresses,
             last_heard,
             contact: Contact::None,
-            distant: false,
+            uses_unicast: false,
         }
     }
 }

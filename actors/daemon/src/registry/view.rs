@@ -167,7 +167,7 @@ fn unusable(
             _,
         ) => refusing(record, trust_status, from.own),
         (_, Some(GoneReason::Silent)) => without_remedy("no longer seen on the network"),
-        (_, Some(GoneReason::Crowded)) => without_remedy("dropped: too many unknown peers"),
+        (_, Some(GoneReason::Evicted)) => without_remedy("dropped: too many unknown peers"),
         (Some(LinkView::Dialling), None) => without_remedy("connecting"),
         (
             Some(LinkView::Down {
@@ -346,7 +346,7 @@ mod tests {
             addresses,
             last_heard,
             contact: Contact::None,
-            distant: false,
+            uses_unicast: false,
         }
     }
 
@@ -383,7 +383,7 @@ mod tests {
             ),
             (
                 None,
-                Some(GoneReason::Crowded),
+                Some(GoneReason::Evicted),
                 Some("dropped: too many unknown peers"),
             ),
             (Some(LinkView::Dialling), None, Some("connecting")),

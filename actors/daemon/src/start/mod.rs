@@ -13,7 +13,7 @@ use flotilla_net::discovery::{
     Announced, Discovery, DiscoveryError, DiscoverySetup, GetPeerList, Notice, OwnState,
     StopDiscovery,
 };
-use flotilla_net::link::{Listening, Open};
+use flotilla_net::link::{Listening, OpenConnections};
 use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{PersistentTrust, StopTrustStore, TrustStore, TrustedKeys};
 use flotilla_os::unix_seconds;
@@ -80,8 +80,8 @@ pub struct Daemon {
     discovery: Option<Addr<Discovery>>,
     arbiter: Arbiter,
     /// The open connections of all ports.
-    open: Open,
-    ended: UnboundedReceiver<DaemonEvent>,
+    open: OpenConnections,
+    events: UnboundedReceiver<DaemonEvent>,
 }
 
 impl Daemon {
@@ -149,8 +149,8 @@ impl Daemon {
             .transpose()?;
         let mut addresses = Addresses::new(&listeners);
 
-        let (ending, ended) = unbounded_channel();
-        let watch = |name| DeathWatch::new(name, ending.clone());
+        let (event_sender, events) = unbounded_channel();
+        let watch = |name| DeathWatch::new(name, event_sender.clone());
         let arbiter = Arbiter::new();
         let decisions = vec![registry.clone().recipient(), work.clone().recipient()];
         let store = TrustStore::new(
@@ -261,7 +261,7 @@ impl Daemon {
             discovery,
             arbiter,
             open,
-            ended,
+            events,
         })
     }
 
@@ -296,7 +296,7 @@ impl Daemon {
     /// Waits for the next event.
     pub async fn next_event(&mut self) -> DaemonEvent {
         // Each actor holds a sender, so the channel closes only when all of them are gone.
-        self.ended
+        self.events
             .recv()
             .await
             .unwrap_or(DaemonEvent::Died("every actor"))

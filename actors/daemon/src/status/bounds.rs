@@ -39,12 +39,12 @@ pub fn surplus(
     let (kept, not_mutual): (Vec<_>, Vec<_>) =
         dialled.into_iter().partition(|link| mutual.contains(link));
     let max_not_mutual = MAX_DIALLED - kept.len().min(KEPT_DIALLED);
-    let places = [
+    let quotas = [
         (accepted, MAX_ACCEPTED),
         (kept, KEPT_DIALLED),
         (not_mutual, max_not_mutual),
     ];
-    places
+    quotas
         .into_iter()
         .flat_map(|(links, max)| links.into_iter().rev().skip(max))
         .collect()

@@ -677,8 +677,8 @@ impl StatusCore {
         boot: Option<u64>,
         effects: &mut Vec<Effect>,
     ) {
-        let ours = self.own < key;
-        let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == ours;
+        let prefers_dialled = self.own < key;
+        let preferred = |link: &LinkId| matches!(link, LinkId::Dialled(_)) == prefers_dialled;
         let mutual: Vec<LinkId> = self
             .links_to(key)
             .filter(|(_, live)| live.mutual && live.hello.boot == boot)
@@ -924,7 +924,7 @@ fn resend_serials(key: Fingerprint, effects: &mut Vec<Effect>) {
 /// Whether retrying the dial soon would fail in the same way.
 fn hopeless(end: &End) -> bool {
     match end {
-        End::Insecure(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => {
+        End::TlsFailed(_) | End::OtherKey { .. } | End::RefusedByUs { .. } | End::Violated(_) => {
             true
         }
         // The port accepts any key, and incompatible versions are never dialled, so a rejection
@@ -932,13 +932,13 @@ fn hopeless(end: &End) -> bool {
         End::RefusedByPeer { .. }
         | End::Unreachable(_)
         | End::PortClosed
-        | End::Checked
-        | End::Late(_)
+        | End::PortProbe
+        | End::TimedOut(_)
         | End::Closed(_)
         | End::ByeByPeer(_)
         | End::Cut(_)
         | End::Silent(_)
-        | End::Crowded(_) => false,
+        | End::SendQueueFull(_) => false,
     }
 }
 

@@ -117,7 +117,7 @@ impl StatusHandler {
                 expected,
             } => {
                 let owner = context.address().recipient();
-                let address = self.dependencies.route.lead(address);
+                let address = self.dependencies.route.redirect(address);
                 let link = self
                     .dependencies
                     .port
@@ -265,7 +265,7 @@ impl Handler<GetActivities> for StatusHandler {
     type Result = MessageResult<GetActivities>;
 
     fn handle(&mut self, _: GetActivities, _: &mut Self::Context) -> Self::Result {
-        let (activities, outbox) = self.watching.look(unix_seconds(), self.core.responding());
+        let (activities, outbox) = self.watching.poll(unix_seconds(), self.core.responding());
         self.send_watch(outbox);
         MessageResult(activities)
     }

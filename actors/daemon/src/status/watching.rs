@@ -34,10 +34,13 @@ impl ActivityMonitor {
     /// Updates this machine's activity, and notifies the subscribers.
     pub fn set_own(&mut self, own: Activity) -> WatchOutbox {
         self.own = own;
-        self.watchers.iter().map(|link| self.tell(*link)).collect()
+        self.watchers
+            .iter()
+            .map(|link| self.activity_message(*link))
+            .collect()
     }
 
-    fn tell(&self, link: LinkId) -> (LinkId, WatchMessage) {
+    fn activity_message(&self, link: LinkId) -> (LinkId, WatchMessage) {
         (link, WatchMessage::Activity(Box::new(self.own.clone())))
     }
 
@@ -47,7 +50,7 @@ impl ActivityMonitor {
         match message {
             WatchMessage::Begin => {
                 if self.watchers.insert(link) {
-                    outbox.push(self.tell(link));
+                    outbox.push(self.activity_message(link));
                 }
             }
             WatchMessage::End => {
@@ -75,7 +78,7 @@ impl ActivityMonitor {
 
     /// Returns the latest activity of these neighbours, records it in the history, and subscribes
     /// to any new ones.
-    pub fn look(
+    pub fn poll(
         &mut self,
         now: u64,
         neighbours: BTreeMap<Fingerprint, LinkId>,
@@ -99,12 +102,12 @@ impl ActivityMonitor {
     }
 
     fn record(&mut self, period: u64, sample: Sample) -> Vec<Option<Sample>> {
-        let (mean, looks) = self.hour.entry(period).or_default();
-        *looks += 1.0;
-        mean.machines += (sample.machines - mean.machines) / *looks;
-        mean.rate += (sample.rate - mean.rate) / *looks;
-        mean.running += (sample.running - mean.running) / *looks;
-        mean.queued += (sample.queued - mean.queued) / *looks;
+        let (mean, polls) = self.hour.entry(period).or_default();
+        *polls += 1.0;
+        mean.machines += (sample.machines - mean.machines) / *polls;
+        mean.rate += (sample.rate - mean.rate) / *polls;
+        mean.running += (sample.running - mean.running) / *polls;
+        mean.queued += (sample.queued - mean.queued) / *polls;
         let periods = period.saturating_sub(SAMPLES - 1)..=period;
         self.hour.retain(|period, _| periods.contains(period));
         periods
@@ -133,8 +136,8 @@ mod tests {
         WatchMessage::Activity(Box::new(activity))
     }
 
-    fn look(watching: &mut ActivityMonitor, now: u64) -> (Activities, WatchOutbox) {
-        watching.look(now, [(Fingerprint([1; 32]), LINK)].into())
+    fn poll(watching: &mut ActivityMonitor, now: u64) -> (Activities, WatchOutbox) {
+        watching.poll(now, [(Fingerprint([1; 32]), LINK)].into())
     }
 
     #[test]
@@ -154,12 +157,12 @@ mod tests {
     #[test]
     fn a_neighbour_is_asked_once_and_released_when_nobody_looks() {
         let mut watching = ActivityMonitor::default();
-        assert_eq!(look(&mut watching, NOW).1, [(LINK, WatchMessage::Begin)]);
+        assert_eq!(poll(&mut watching, NOW).1, [(LINK, WatchMessage::Begin)]);
         assert_eq!(watching.message(NOW, LINK, told(busy(60))), []);
-        let (all, outbox) = look(&mut watching, NOW + 1);
+        let (all, outbox) = poll(&mut watching, NOW + 1);
         assert_eq!((all.sample().rate, outbox), (1.0, vec![]));
         assert_eq!(
-            watching.look(NOW + 2, BTreeMap::new()).0.neighbours,
+            watching.poll(NOW + 2, BTreeMap::new()).0.neighbours,
             [],
             "while it is silent"
         );
@@ -167,7 +170,7 @@ mod tests {
             watching.message(NOW + 99, LINK, told(busy(6))),
             [(LINK, WatchMessage::End)]
         );
-        let (all, outbox) = look(&mut watching, NOW + 100);
+        let (all, outbox) = poll(&mut watching, NOW + 100);
         assert_eq!(
             (all.neighbours, outbox),
             (vec![], vec![(LINK, WatchMessage::Begin)])
@@ -177,7 +180,7 @@ mod tests {
     #[test]
     fn what_a_neighbour_says_is_cut_and_escaped() {
         let mut watching = ActivityMonitor::default();
-        look(&mut watching, NOW);
+        poll(&mut watching, NOW);
         let subject = Subject {
             tree: "x".repeat(999),
             suite: "\x1b[2J\n".into(),
@@ -190,7 +193,7 @@ mod tests {
             99
         ];
         watching.message(NOW, LINK, told(Activity { runs, ..busy(0) }));
-        let runs = &look(&mut watching, NOW).0.neighbours[0].1.runs;
+        let runs = &poll(&mut watching, NOW).0.neighbours[0].1.runs;
         let Subject { tree, suite } = &runs[0].subject;
         assert_eq!(
             (runs.len(), tree.len(), suite.as_str()),
@@ -204,7 +207,7 @@ mod tests {
         let mut hour = Vec::new();
         for (now, per_minute) in [(NOW - 3600, 600), (NOW, 60), (NOW + 1, 180), (NOW + 60, 0)] {
             watching.set_own(busy(per_minute));
-            hour = look(&mut watching, now)
+            hour = poll(&mut watching, now)
                 .0
                 .hour
                 .iter()

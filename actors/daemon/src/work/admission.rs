@@ -85,7 +85,7 @@ fn check_engine(native: &Native, machine: &Machine) -> Result<(), AdmissionError
             arch: native.arch.clone(),
         });
     }
-    if let Some(lack) = machine.lacks(native) {
+    if let Some(lack) = machine.unmet_requirement(native) {
         return Err(AdmissionError::Lacking(lack));
     }
     for probe in native.commands() {
@@ -117,7 +117,7 @@ fn check_engine(native: &Native, machine: &Machine) -> Result<(), AdmissionError
 ///
 /// # Errors
 /// Returns the reason for the rejection.
-pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
+pub fn check_case(case: &TestCase) -> Result<(), AdmissionError> {
     if !case.prefix.is_empty() {
         return Err(AdmissionError::Malformed(
             "a command prefix is only allowed on the client's machine",
@@ -201,8 +201,8 @@ fn check_file_below_root(what: &'static str, file: &Arg) -> Result<(), Admission
 
 /// Checks that a path has only normal components, so that it stays below the root.
 fn check_below_root(what: &'static str, path: &str) -> Result<(), AdmissionError> {
-    let names = |component| matches!(component, Component::Normal(_) | Component::CurDir);
-    if Path::new(path).components().all(names) && !path.contains('\0') {
+    let is_plain = |component| matches!(component, Component::Normal(_) | Component::CurDir);
+    if Path::new(path).components().all(is_plain) && !path.contains('\0') {
         Ok(())
     } else {
         Err(AdmissionError::Outside(what, path.to_owned()))
@@ -378,11 +378,11 @@ pub(super) mod tests {
 
     #[test]
     fn a_case_names_nothing_outside_the_root() {
-        confined(&case("a")).unwrap();
+        check_case(&case("a")).unwrap();
         let bad = |change: fn(&mut TestCase)| {
             let mut case = case("a");
             change(&mut case);
-            assert!(confined(&case).is_err(), "{case:?}");
+            assert!(check_case(&case).is_err(), "{case:?}");
         };
         bad(|case| case.program = Program::Shell(Arg::Text("/bin/sh".into())));
         bad(|case| case.program = Program::Shell(Arg::Text("sh".into())));

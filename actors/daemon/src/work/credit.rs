@@ -30,7 +30,7 @@ const MIN_SAMPLES: u32 = 4;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct CreditEstimator {
     /// Mean duration of a test in seconds.
-    length: f64,
+    mean_seconds: f64,
     samples: u32,
     /// How many times the queue has run empty.
     starved: u32,
@@ -41,7 +41,7 @@ impl CreditEstimator {
     pub(super) fn took(&mut self, duration: Duration) {
         self.samples = self.samples.saturating_add(1);
         let weight = (1.0 / f64::from(self.samples)).max(WEIGHT);
-        self.length += (duration.as_secs_f64() - self.length) * weight;
+        self.mean_seconds += (duration.as_secs_f64() - self.mean_seconds) * weight;
     }
 
     /// Records that leases arrived only after slots had gone idle.
@@ -58,7 +58,7 @@ impl CreditEstimator {
         if self.samples < MIN_SAMPLES {
             return min_credit;
         }
-        let rate = f64::from(slots) / self.length.max(1e-4);
+        let rate = f64::from(slots) / self.mean_seconds.max(1e-4);
         let ahead = (MIN_QUEUE_SECONDS * f64::from(1 << self.starved)).min(MAX_QUEUE_SECONDS);
         let wanted = f64::from(slots) + rate * ahead;
         // At most `MAX_CREDIT`, so the cast does not saturate.
@@ -215,7 +215,7 @@ mod tests {
         fn heard(&mut self, message: WorkMessage) {
             match message {
                 WorkMessage::Ready { credit } => self.credit = credit.into(),
-                WorkMessage::News(news) => {
+                WorkMessage::Updates(news) => {
                     self.messages += 1;
                     let judged = |news: &LeaseUpdate| {
                         matches!(
@@ -330,7 +330,7 @@ mod tests {
         assert_eq!(estimator.credit(2, credit), 10);
         assert_eq!(
             CreditEstimator {
-                length: 0.0,
+                mean_seconds: 0.0,
                 samples: MIN_SAMPLES,
                 starved: 10
             }

@@ -52,7 +52,7 @@ pub const MAX_SERVED: usize = 4;
 pub struct Peers {
     port: Port,
     /// The address that this daemon's Work port listens on.
-    own: SocketAddr,
+    own_address: SocketAddr,
     /// Looks up the addresses of peers.
     registry: Recipient<GetWorkAddress>,
     /// Rate-limits log lines about failed fetches, per client and across jobs.
@@ -60,23 +60,23 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Creates a handle that dials the peers in `registry` from the port that listens on `own`.
-    pub fn new(port: Port, own: SocketAddr, registry: Recipient<GetWorkAddress>) -> Self {
+    /// Creates a handle that dials the peers in `registry` from the port at `own_address`.
+    pub fn new(port: Port, own_address: SocketAddr, registry: Recipient<GetWorkAddress>) -> Self {
         Self {
             port,
-            own,
+            own_address,
             registry,
             failures: Rc::default(),
         }
     }
 }
 
-/// Whether a client may make a daemon that listens on `own` dial `address`. Services on loopback
-/// rely on being unreachable from other machines. But if the daemon itself listens only on
+/// Whether a client may make a daemon that listens on `own_address` dial `address`. Services on
+/// loopback rely on being unreachable from other machines. But if the daemon itself listens only on
 /// loopback, its clients are local anyway.
-fn may_dial(own: SocketAddr, address: SocketAddr) -> bool {
+fn may_dial(own_address: SocketAddr, address: SocketAddr) -> bool {
     let is_loopback = |address: SocketAddr| address.ip().to_canonical().is_loopback();
-    is_loopback(own) || !is_loopback(address)
+    is_loopback(own_address) || !is_loopback(address)
 }
 
 /// The actor that fetches blobs from one peer.
@@ -129,7 +129,7 @@ impl Fetcher {
         let Peers {
             port,
             registry,
-            own,
+            own_address,
             failures,
         } = peers.clone();
         Self::create(move |context| {
@@ -137,7 +137,7 @@ impl Fetcher {
             context.spawn(
                 found.map(move |found, this, context| match found.ok().flatten() {
                     _ if this.is_over => {}
-                    Some(address) if may_dial(own, address) => {
+                    Some(address) if may_dial(own_address, address) => {
                         let owner = context.address().recipient();
                         this.link = Some(port.dial(0, address, Some(holder), owner));
                     }
@@ -186,7 +186,9 @@ impl Fetcher {
         }
         let job = self.request.job;
         let blobs = self.request.blobs.clone();
-        let given_up = self.inputs.ask(move |store| store.give_up(job, &blobs));
+        let given_up = self
+            .inputs
+            .ask(move |store| store.discard_partial(job, &blobs));
         context.spawn(wrap_future::<_, Self>(given_up).map(|left, this, context| {
             let missing: Vec<_> = this.request.blobs.iter().copied().collect();
             // If the store has failed, the session stops by itself.
@@ -441,8 +443,9 @@ mod tests {
 
     #[test]
     fn a_daemon_that_other_machines_reach_never_dials_loopback() {
-        let may =
-            |own: &str, address: &str| may_dial(own.parse().unwrap(), address.parse().unwrap());
+        let may = |own_address: &str, address: &str| {
+            may_dial(own_address.parse().unwrap(), address.parse().unwrap())
+        };
         for loopback in [
             "127.0.0.1:1",
             "127.9.9.9:1",

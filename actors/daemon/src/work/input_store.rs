@@ -77,7 +77,7 @@ pub enum StoreError {
     Unrequested(Digest),
     /// The size of a blob does not fit its use in the tree.
     #[error("received blob {digest} with {total} bytes, expected {expected}")]
-    Total {
+    SizeMismatch {
         /// The digest of the blob.
         digest: Digest,
         /// The size that the sender declared, in bytes.
@@ -129,11 +129,11 @@ pub enum MissingInputs {
 /// The result of [`InputStore::put`].
 #[derive(Debug)]
 pub struct StoredPack {
-    /// The number of blobs still outstanding, including `large`.
+    /// The number of blobs still outstanding, including `to_request`.
     pub left: usize,
     /// Large files that must be requested: all of them, once a client that pushes its whole tree
     /// has sent the last directory, or else the one file whose difference could not be applied.
-    pub large: Vec<Digest>,
+    pub to_request: Vec<Digest>,
 }
 
 /// The result of [`InputStore::put_fetched`].
@@ -156,7 +156,7 @@ pub struct BlobPiece {
 
 /// The directories of a job.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct JobDirs {
     /// The root of the tree.
     pub root: PathBuf,
     /// The directory for temporary files.
@@ -179,7 +179,7 @@ impl StoreThread {
     }
 
     /// Enqueues a task without waiting for it.
-    pub fn order(&self, task: impl FnOnce(&mut InputStore) + Send + 'static) {
+    pub fn enqueue(&self, task: impl FnOnce(&mut InputStore) + Send + 'static) {
         self.0.do_send(Task(Box::new(task)));
     }
 
@@ -386,7 +386,11 @@ impl InputStore {
 
         // Create the new pin before releasing the old one, so that the job's blobs are never
         // unpinned in between.
-        let mut pinned: BTreeSet<_> = found.directories.iter().map(|place| place.digest).collect();
+        let mut pinned: BTreeSet<_> = found
+            .directories
+            .iter()
+            .map(|directory| directory.digest)
+            .collect();
         pinned.extend(&found.missing);
         // While the client is still pushing directories, no file can arrive, so files are not
         // pinned yet.
@@ -424,9 +428,9 @@ impl InputStore {
 
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
-            none => {
-                none.insert(Workspace::open(work(paths)?.join(&job.name))?.owned_by(paths.user))
-            }
+            none => none.insert(
+                Workspace::open(real_work_dir(paths)?.join(&job.name))?.owned_by(paths.user),
+            ),
         };
         let bytes = job.update.insert(workspace.begin(found)?).bytes_left();
         if !paths.retention.could_hold(&paths.work, store, bytes) {
@@ -450,18 +454,18 @@ impl InputStore {
         let (job, ..) = self.job(id)?;
         // A client that pushes its whole tree does not wait for requests, so the next level must be
         // known before its next pack is checked.
-        let mut large = Vec::new();
+        let mut to_request = Vec::new();
         if job.pushed.is_some() && job.wanted.is_empty() {
-            large = self.find_missing(id)?;
+            to_request = self.find_missing(id)?;
         }
         let (job, ..) = self.job(id)?;
         if job.pushed.is_some() {
             // The missing blobs are the next level of directories, which is already in flight.
-            large.clear();
+            to_request.clear();
         }
         Ok(StoredPack {
             left: job.wanted.len(),
-            large,
+            to_request,
         })
     }
 
@@ -483,7 +487,7 @@ impl InputStore {
         let lay = || {
             job.update
                 .as_mut()
-                .map_or(Ok(()), |update| update.take(unpacked))
+                .map_or(Ok(()), |update| update.write_from_pack(unpacked))
         };
         let (kept, laid) = rayon::join(keep, lay);
         kept?;
@@ -530,7 +534,7 @@ impl InputStore {
         {
             return Err(StoreError::Difference(blob));
         }
-        let mut large = Vec::new();
+        let mut to_request = Vec::new();
         if piece.is_last {
             let difference = std::mem::take(&mut job.difference);
             // The base may have been evicted meanwhile, or be damaged.
@@ -543,13 +547,13 @@ impl InputStore {
                 }
                 Err(error) => {
                     log::info!(target: "work", "requesting blob {blob} whole: {error}");
-                    large.push(blob);
+                    to_request.push(blob);
                 }
             }
         }
         Ok(StoredPack {
             left: job.wanted.len(),
-            large,
+            to_request,
         })
     }
 
@@ -575,7 +579,11 @@ impl InputStore {
     }
 
     /// Discards any partial data for these blobs. Returns the number of blobs still outstanding.
-    pub fn give_up(&mut self, id: LinkId, blobs: &BTreeSet<Digest>) -> Result<usize, StoreError> {
+    pub fn discard_partial(
+        &mut self,
+        id: LinkId,
+        blobs: &BTreeSet<Digest>,
+    ) -> Result<usize, StoreError> {
         let (job, store, _) = self.job(id)?;
         for digest in blobs {
             store.abandon_blob(job.owner, *digest);
@@ -619,9 +627,9 @@ impl InputStore {
     /// Makes the job's workspace match its tree, and creates an empty directory with this name for
     /// its temporary files. Returns `None` if blobs have disappeared from the store, or are
     /// damaged.
-    pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<Place>, StoreError> {
+    pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<JobDirs>, StoreError> {
         let (job, store, paths) = self.job(id)?;
-        let tmp = work(paths)?.join("tmp").join(name);
+        let tmp = real_work_dir(paths)?.join("tmp").join(name);
         create_private_dirs(&tmp).map_err(io_error("create the directory", &tmp))?;
         // Remove the directory left by an earlier attempt that found damaged blobs.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
@@ -638,7 +646,7 @@ impl InputStore {
         match workspace.finish(update, store) {
             Ok(updated) => {
                 log::debug!(target: "work", "the workspace of {}: {updated:?}", job.client);
-                Ok(Some(Place {
+                Ok(Some(JobDirs {
                     root: workspace.root().to_owned(),
                     tmp,
                 }))
@@ -672,12 +680,12 @@ impl InputStore {
     /// Removes expired and excess inputs even if no job has opened the store. In that case the
     /// store is closed again afterwards, since its index uses memory.
     pub fn sweep_all(&mut self) {
-        let opens = self.store.is_none() && self.paths.blobs.exists();
-        if opens && let Err(error) = self.store() {
+        let opens_temporarily = self.store.is_none() && self.paths.blobs.exists();
+        if opens_temporarily && let Err(error) = self.store() {
             log::warn!(target: "work", "{error}");
         }
         self.sweep();
-        if opens {
+        if opens_temporarily {
             self.store = None;
         }
     }
@@ -723,7 +731,7 @@ impl InputStore {
 
 /// Returns the real path of the workspaces' directory. Tests see that path, so it is the one to
 /// replace in their output.
-fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
+fn real_work_dir(paths: &StorePaths) -> Result<PathBuf, StoreError> {
     create_private_dirs(&paths.work).map_err(io_error("create the directory", &paths.work))?;
     let found = paths.work.real_path();
     found.map_err(io_error("find", &paths.work))
@@ -751,7 +759,7 @@ fn check_wanted(
             Some(None) if total > MAX_DIRECTORY_SIZE as u64 => "a directory".to_owned(),
             Some(_) => continue,
         };
-        return Err(StoreError::Total {
+        return Err(StoreError::SizeMismatch {
             digest,
             total,
             expected,

@@ -70,12 +70,12 @@ impl WaitingPacks {
         let unpacking = async move {
             while let Some((pack, _room)) = self.0.recv().await {
                 // This cannot fail, because the receiver outlives this future.
-                let Ok(place) = unpacked.reserve().await else {
+                let Ok(queue_slot) = unpacked.reserve().await else {
                     return;
                 };
                 let earlier = spare.borrow_mut().pop();
                 let unpack = move || pack.unpack_reusing(earlier).map(|parts| (pack, parts));
-                place.send(tokio::task::spawn_blocking(unpack));
+                queue_slot.send(tokio::task::spawn_blocking(unpack));
             }
         };
         let store = async |(pack, parts)| {

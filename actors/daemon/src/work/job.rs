@@ -37,7 +37,7 @@ use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSe
 use flotilla_store::workspace::Workspace;
 
 use super::fetch::{FetchRequest, Fetcher, Peers, StopFetch};
-use super::input_store::{MissingInputs, Place, StoreError, StoreThread, StoredPack};
+use super::input_store::{JobDirs, MissingInputs, StoreError, StoreThread, StoredPack};
 use super::intake::Intake;
 use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
@@ -90,7 +90,7 @@ pub struct WorkSession {
     /// Whether the cleanup has begun.
     ending: bool,
     /// Whether the cleanup is complete.
-    ended: bool,
+    is_cleaned_up: bool,
     since: Instant,
     timer: Timer,
     effects: Vec<Effect>,
@@ -123,7 +123,7 @@ impl WorkSession {
             suite: String::new(),
             fetchers: Vec::new(),
             ending: false,
-            ended: false,
+            is_cleaned_up: false,
             since: reactor_now(),
             timer: Timer::default(),
             effects: Vec::new(),
@@ -133,10 +133,10 @@ impl WorkSession {
     /// Writes an audit log line with the client's key and request, before any work is done.
     fn audit(&self, packet: &WorkPacket) {
         let clock = unix_seconds();
-        let made = i128::from(clock) - i128::from(packet.issued);
+        let age = i128::from(clock) - i128::from(packet.issued);
         log::info!(
             target: "work",
-            "starting a job of {}: tree {} ({:?}), {} tests so far, for {}, requested {made} s ago by its clock",
+            "starting a job of {}: tree {} ({:?}), {} tests so far, for {}, requested {age} s ago by its clock",
             self.client.key, packet.root, untrusted_text(&packet.client_root, SHORT), packet.tests, packet.engine
         );
     }
@@ -213,17 +213,17 @@ impl WorkSession {
         let asked = self.deps.inputs.ask(move |store| store.lay_out(id, &tmp));
         self.deps
             .inputs
-            .order(move |store| store.save_workspace(id));
+            .enqueue(move |store| store.save_workspace(id));
         context.spawn(
             wrap_future::<_, Self>(asked).map(|answer, this, context| match answer {
-                Ok(Some(place)) => this.start(run, &place, context),
+                Ok(Some(job_dirs)) => this.start(run, &job_dirs, context),
                 Ok(None) => this.input(Input::Lacking, context),
                 Err(error) => this.input(input_for_error(&error), context),
             }),
         );
     }
 
-    fn start(&mut self, run: RunId, place: &Place, context: &mut Context<Self>) {
+    fn start(&mut self, run: RunId, job_dirs: &JobDirs, context: &mut Context<Self>) {
         if self.core.is_over() || !has_runtime() {
             return;
         }
@@ -236,8 +236,8 @@ impl WorkSession {
         let (Some(packet), Ok(confinement)) = (&self.packet, confinement) else {
             return;
         };
-        let setup = job_setup(run, packet, place, settings, *slots, confinement.clone());
-        self.failures.root = Some(place.root.clone());
+        let setup = job_setup(run, packet, job_dirs, settings, *slots, confinement.clone());
+        self.failures.root = Some(job_dirs.root.clone());
         let session = context.address();
         let owner = JobOwner::new(move |kind| {
             session.do_send(ExecutorEvent {
@@ -277,10 +277,10 @@ impl WorkSession {
         if let Some((_, storing)) = self.intake.take() {
             context.cancel_future(storing);
         }
-        if let Some(root) = self.failures.suspect() {
+        if let Some(root) = self.failures.suspect_workspace() {
             // Mark the workspace, so that it is verified before it is reused.
-            self.deps.inputs.order(move |_| {
-                if let Err(error) = Workspace::suspect(&root) {
+            self.deps.inputs.enqueue(move |_| {
+                if let Err(error) = Workspace::mark_suspect(&root) {
                     log::warn!(target: "work", "{error}");
                 }
             });
@@ -305,7 +305,7 @@ impl WorkSession {
         };
         context.spawn(
             wrap_future::<_, Self>(cleaned).map(|cleaned, this, context| {
-                this.ended = cleaned;
+                this.is_cleaned_up = cleaned;
                 context.stop();
             }),
         );
@@ -324,9 +324,9 @@ fn was_killed(result: &LeaseResult) -> bool {
 
 fn report_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreError>) {
     match stored {
-        Ok(StoredPack { left, large }) => {
-            if !large.is_empty() {
-                session.do_send(Input::AlsoMissing(large));
+        Ok(StoredPack { left, to_request }) => {
+            if !to_request.is_empty() {
+                session.do_send(Input::AlsoMissing(to_request));
             }
             session.do_send(Input::Stored { left });
         }
@@ -460,7 +460,7 @@ impl Drop for WorkSession {
     fn drop(&mut self) {
         self.handler.do_send(SessionEvent::Ended {
             link: self.client.id,
-            is_clean: self.ended,
+            is_clean: self.is_cleaned_up,
             tests: self.core.tally(),
         });
     }
@@ -509,7 +509,7 @@ impl Handler<DismissSession> for WorkSession {
     type Result = ();
 
     fn handle(&mut self, _: DismissSession, context: &mut Self::Context) {
-        self.ended = true;
+        self.is_cleaned_up = true;
         context.stop();
     }
 }
@@ -585,7 +585,7 @@ struct Failures {
     /// The root of the job's workspace, once it is laid out.
     root: Option<PathBuf>,
     /// Whether damage in the workspace could explain some result.
-    any: bool,
+    may_be_damaged: bool,
     /// The tests whose process is starting or running.
     started: BTreeMap<LeaseId, TestName>,
     logged: usize,
@@ -599,7 +599,7 @@ impl Failures {
                 self.started.insert(*lease, name.clone());
             }
             ExecutorEventKind::Finished { lease, ending } => {
-                self.any |= may_be_workspace_damage(ending);
+                self.may_be_damaged |= may_be_workspace_damage(ending);
                 let name = self.started.remove(lease);
                 match ending {
                     LeaseResult::Failed(failed) => {
@@ -612,7 +612,9 @@ impl Failures {
                 }
             }
             // A damaged engine fails as early as its probe, before any test has a result.
-            ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => self.any = true,
+            ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => {
+                self.may_be_damaged = true
+            }
             _ => {}
         }
     }
@@ -637,8 +639,12 @@ impl Failures {
     }
 
     /// Returns the root of the workspace, if damage to it could explain the failures.
-    fn suspect(&self) -> Option<PathBuf> {
-        if self.any { self.root.clone() } else { None }
+    fn suspect_workspace(&self) -> Option<PathBuf> {
+        if self.may_be_damaged {
+            self.root.clone()
+        } else {
+            None
+        }
     }
 }
 
@@ -714,7 +720,7 @@ pub async fn confinement(
 pub fn job_setup(
     run: RunId,
     packet: &WorkPacket,
-    place: &Place,
+    job_dirs: &JobDirs,
     settings: &WorkSettings,
     slots: NonZeroUsize,
     confinement: Confinement,
@@ -723,26 +729,26 @@ pub fn job_setup(
         Engine::Native(native) => Some(native),
         Engine::Builtin => None,
     };
-    let libraries = native.and_then(|native| libraries(place, &native.libraries));
-    let (env, left_out) = guest_environment(&place.tmp, libraries, &packet.env, &settings.env);
+    let libraries = native.and_then(|native| libraries(job_dirs, &native.libraries));
+    let (env, left_out) = guest_environment(&job_dirs.tmp, libraries, &packet.env, &settings.env);
     if !left_out.is_empty() {
         log::info!(target: "work", "environment variables not passed on: {}", untrusted_text(left_out.join(" "), SHORT));
     }
     let elsewhere = native.map_or(&[][..], |native| &native.elsewhere);
-    let write = vec![place.root.clone().into(), place.tmp.clone().into()];
+    let write = vec![job_dirs.root.clone().into(), job_dirs.tmp.clone().into()];
     JobSetup {
         run,
         limits: Some(settings.limits.clone()),
         jobs: slots,
-        root: place.root.clone().into(),
+        root: job_dirs.root.clone().into(),
         // Removed together with the job's other temporary files.
-        scratch: place.tmp.join("flo").into(),
+        scratch: job_dirs.tmp.join("flo").into(),
         env,
         builtin: settings.builtin.clone(),
         exec: packet.exec.bounded_for_guest(),
         client: Some(ClientPaths::new(
-            &place.root,
-            &place.tmp,
+            &job_dirs.root,
+            &job_dirs.tmp,
             &packet.client_root,
             elsewhere,
         )),
@@ -760,8 +766,11 @@ pub fn job_setup(
 }
 
 /// Returns the LD_LIBRARY_PATH of a job's tests, if libraries were sent along.
-fn libraries(place: &Place, libraries: &[String]) -> Option<OsString> {
-    let dirs: Vec<_> = libraries.iter().map(|dir| place.root.join(dir)).collect();
+fn libraries(job_dirs: &JobDirs, libraries: &[String]) -> Option<OsString> {
+    let dirs: Vec<_> = libraries
+        .iter()
+        .map(|dir| job_dirs.root.join(dir))
+        .collect();
     // This fails if the path of the home directory contains a colon. The probe then reports the
     // missing libraries.
     if dirs.is_empty() {
@@ -779,7 +788,7 @@ mod tests {
 
     #[test]
     fn an_engine_outside_the_tree_has_the_clients_path() {
-        let place = Place {
+        let job_dirs = JobDirs {
             root: "/w/root".into(),
             tmp: "/w/tmp".into(),
         };
@@ -787,12 +796,12 @@ mod tests {
             place: ".flotilla/engine/0".into(),
             path: "/opt".into(),
         }];
-        let client = ClientPaths::new(&place.root, &place.tmp, "/home/ada/v8", &elsewhere);
+        let client = ClientPaths::new(&job_dirs.root, &job_dirs.tmp, "/home/ada/v8", &elsewhere);
         let told =
             client.rewrite_text("/w/root/.flotilla/engine/0/qjs /w/root/a.js /w/tmp/x".into());
         assert_eq!(told, "/opt/qjs /home/ada/v8/a.js $TMPDIR/x");
-        let dirs = libraries(&place, &[".flotilla/lib".into(), "out".into()]);
+        let dirs = libraries(&job_dirs, &[".flotilla/lib".into(), "out".into()]);
         assert_eq!(dirs, Some("/w/root/.flotilla/lib:/w/root/out".into()));
-        assert_eq!(libraries(&place, &[]), None);
+        assert_eq!(libraries(&job_dirs, &[]), None);
     }
 }

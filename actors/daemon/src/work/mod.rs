@@ -124,7 +124,7 @@ pub struct WorkHandler {
     deps: Rc<SessionDeps>,
     /// Each outgoing blob transfer holds a clone, so the reference count tracks how many are in
     /// flight.
-    served: Rc<()>,
+    blob_transfers: Rc<()>,
     sharing: Sharing,
     queue: ClientQueue,
     waiting: BTreeMap<LinkId, LinkedClient>,
@@ -259,7 +259,7 @@ impl WorkHandler {
                 slots: NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN),
                 peers: daemon.as_ref().map(|daemon| daemon.peers.clone()),
             }),
-            served: Rc::new(()),
+            blob_transfers: Rc::new(()),
             waiting: BTreeMap::new(),
             serving: BTreeMap::new(),
             tracker: ActivityTracker::default(),
@@ -385,7 +385,7 @@ impl WorkHandler {
         let mut clients = self.serving.values().map(|served| &served.client);
         match clients.find(|client| ticket.admits(client.key, &client.exporter, peer.key)) {
             None => refuse(&peer.link, NO_TICKET),
-            Some(_) if Rc::strong_count(&self.served) > MAX_SERVED => {
+            Some(_) if Rc::strong_count(&self.blob_transfers) > MAX_SERVED => {
                 refuse(&peer.link, "too many peers are fetching from here");
             }
             Some(client) => {
@@ -401,7 +401,7 @@ impl WorkHandler {
                     inputs,
                     client.id,
                     blobs.to_vec(),
-                    Rc::clone(&self.served),
+                    Rc::clone(&self.blob_transfers),
                 ));
             }
         }
@@ -409,7 +409,7 @@ impl WorkHandler {
 
     /// Handles the first message of a link, which shows whether a client or a peer that fetches
     /// blobs is at the other end. Returns false if the message is left for a session.
-    fn first_message(
+    fn handle_first_message(
         &mut self,
         link: LinkId,
         message: &WorkMessage,
@@ -498,17 +498,19 @@ impl CoreActor for WorkHandler {
                     client.link.do_send(Close { reason });
                 }
             }
-            Effect::Others(others) => self.send_to_sessions(|| session::Input::Others(others)),
+            Effect::OthersWaiting(others) => {
+                self.send_to_sessions(|| session::Input::OthersWaiting(others))
+            }
             Effect::RefuseSession(link) => {
                 self.send_to_session(
                     link,
                     session::Input::Refuse(CloseReason::Distrusted(String::new())),
                 );
             }
-            Effect::StopSession(reason) => {
+            Effect::StopSessions(reason) => {
                 self.send_to_sessions(|| session::Input::Stop(reason.clone()));
             }
-            Effect::Drained => self.watch.send(DaemonEvent::Asked),
+            Effect::Drained => self.watch.send(DaemonEvent::ShutdownRequested),
             Effect::Load(client_load) => {
                 if let Some(daemon) = &self.daemon {
                     daemon.load.do_send(client_load);
@@ -524,7 +526,7 @@ impl Actor for WorkHandler {
     fn started(&mut self, context: &mut Self::Context) {
         context.run_interval(READING_INTERVAL, Self::take_reading);
         context.run_interval(SWEEP_INTERVAL, |this, context| {
-            this.deps.inputs.order(InputStore::sweep_all);
+            this.deps.inputs.enqueue(InputStore::sweep_all);
             this.measure_store(context);
         });
         self.measure_store(context);
@@ -541,7 +543,7 @@ impl Handler<LinkUpdate<WorkMessage>> for WorkHandler {
     ) -> Self::Result {
         let link = update.link;
         if let LinkEvent::Message(message) = &update.what
-            && self.first_message(link, message, context)
+            && self.handle_first_message(link, message, context)
         {
             return Box::pin(ready(()));
         }
@@ -642,7 +644,7 @@ impl Handler<SweepInputs> for WorkHandler {
     type Result = ();
 
     fn handle(&mut self, _: SweepInputs, _: &mut Self::Context) {
-        self.deps.inputs.order(InputStore::sweep_all);
+        self.deps.inputs.enqueue(InputStore::sweep_all);
     }
 }
 
@@ -704,7 +706,7 @@ impl Handler<DrainAndShutDown> for WorkHandler {
         log::info!(target: "work", "draining for at most {} s", limit.as_secs());
         context.run_later(limit, |this, _| {
             log::info!(target: "work", "draining timed out (work.drain)");
-            this.watch.send(DaemonEvent::Asked);
+            this.watch.send(DaemonEvent::ShutdownRequested);
         });
         Some(limit)
     }

@@ -79,13 +79,13 @@ pub enum Effect {
         reason: CloseReason,
     },
     /// Notify all sessions whether other clients are waiting.
-    Others(bool),
+    OthersWaiting(bool),
     /// Notify all sessions whether this machine is draining.
     Drain(bool),
     /// End this session: its client may no longer be served.
     RefuseSession(LinkId),
     /// End all sessions, because the daemon is stopping for this reason.
-    StopSession(CloseReason),
+    StopSessions(CloseReason),
     /// No session is left after [`Input::Leave`], so the daemon may exit.
     Drained,
     /// The load that clients put on this machine has changed.
@@ -104,7 +104,7 @@ pub fn out_of_turn(message: &WorkMessage) -> &'static str {
 #[derive(Debug, Default)]
 pub struct ClientQueue {
     /// How many clients are served concurrently.
-    places: usize,
+    max_served: usize,
     serving: Vec<Serving>,
     /// The keys whose inputs were received recently, most recent first.
     recent: VecDeque<Fingerprint>,
@@ -135,11 +135,11 @@ struct Waiting {
 }
 
 impl ClientQueue {
-    /// Creates a queue that serves `places` clients concurrently. With a single place, no client
+    /// Creates a queue that serves `max_served` clients concurrently. If that is 1, no client
     /// overtakes another.
-    pub fn new(places: NonZeroU16) -> Self {
+    pub fn new(max_served: NonZeroU16) -> Self {
         Self {
-            places: places.get().into(),
+            max_served: max_served.get().into(),
             ..Self::default()
         }
     }
@@ -228,7 +228,7 @@ impl ClientQueue {
                 };
                 effects.extend(self.waiting.drain(..).map(close));
                 if !self.serving.is_empty() {
-                    effects.push(Effect::StopSession(reason));
+                    effects.push(Effect::StopSessions(reason));
                 }
             }
         }
@@ -247,7 +247,7 @@ impl ClientQueue {
     fn arrived(&mut self, link: LinkId, key: Fingerprint) {
         // A client whose inputs are cached can start immediately, so it overtakes others. Each
         // client can be overtaken only a few times, so that none starves.
-        let is_preferred = self.places > 1 && self.recent.contains(&key);
+        let is_preferred = self.max_served > 1 && self.recent.contains(&key);
         let mut place = self.waiting.len();
         for passed in self
             .waiting
@@ -296,7 +296,7 @@ impl ClientQueue {
 
     /// Starts serving the next clients, while there are free places.
     fn next(&mut self, effects: &mut Vec<Effect>) {
-        while self.serving.len() < self.places && !self.stopped && !self.draining {
+        while self.serving.len() < self.max_served && !self.stopped && !self.draining {
             // Skip a client whose previous job is still being cleaned up: waiting for that
             // workspace is faster than laying out another one.
             let is_being_cleaned = |key| {
@@ -328,7 +328,7 @@ impl ClientQueue {
 
     /// Sends each waiting client the number of jobs ahead of it, if that has changed.
     fn send_positions(&mut self, effects: &mut Vec<Effect>) {
-        if self.serving.len() < self.places {
+        if self.serving.len() < self.max_served {
             return;
         }
         for (client, ahead) in self.waiting.iter_mut().zip(1..=u16::MAX) {
@@ -345,7 +345,7 @@ impl ClientQueue {
     /// reports the load for other daemons.
     fn changed(&mut self, effects: &mut Vec<Effect>) {
         if !self.serving.is_empty() {
-            effects.push(Effect::Others(!self.waiting.is_empty()));
+            effects.push(Effect::OthersWaiting(!self.waiting.is_empty()));
         }
         let running = self
             .serving
@@ -425,11 +425,11 @@ mod tests {
                         self.ahead.remove(link);
                         self.out.insert(*link);
                     }
-                    Effect::Others(others) => {
+                    Effect::OthersWaiting(others) => {
                         assert!(self.session.is_some());
                         self.others = Some(*others);
                     }
-                    Effect::RefuseSession(_) | Effect::StopSession(_) => {
+                    Effect::RefuseSession(_) | Effect::StopSessions(_) => {
                         assert!(self.session.is_some());
                         self.session_ends = true;
                     }
@@ -511,7 +511,7 @@ mod tests {
             link: link(1),
             reason: "the end".into(),
         };
-        assert_eq!(effects, [close, Effect::StopSession("the end".into())]);
+        assert_eq!(effects, [close, Effect::StopSessions("the end".into())]);
         assert!(matches!(&bench.arrive(2)[..], [Effect::Close { .. }]));
         bench.end_session();
         assert_eq!(bench.begun, [link(0)]);

@@ -1,7 +1,7 @@
 //! The protocol with one served client, as a pure state machine (no clock, threads or actors).
 //!
 //! ```text
-//! Asked ──Packet──▶ Scanning ◀──────────▶ Receiving ──▶ Preparing ──▶ Working ──▶ Over
+//! AwaitingPacket ─▶ Scanning ◀──────────▶ Receiving ──▶ Preparing ──▶ Working ──▶ Over
 //!                       │   a round's blobs arrived         ▲
 //!                       └───────── nothing is missing ──────┘
 //! ```
@@ -28,7 +28,7 @@ use flotilla_messages::wire::CloseReason;
 use flotilla_messages::{Fingerprint, Outcome, TestCase, TestName};
 
 use super::NO_TICKET;
-use super::admission::{AdmissionPolicy, admit, confined};
+use super::admission::{AdmissionPolicy, admit, check_case};
 use super::credit::CreditEstimator;
 use super::fetch::{Referral, Referrals};
 use super::settings::ClientTimeouts;
@@ -98,7 +98,7 @@ pub enum Input {
     /// A scheduling decision for this job.
     Allotted(Allotment),
     /// Whether other clients are waiting.
-    Others(bool),
+    OthersWaiting(bool),
     /// The timer fired; see [`Session::deadline`].
     Time,
     /// The client may no longer be served, for this reason.
@@ -150,7 +150,7 @@ pub enum Effect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
-    Asked,
+    AwaitingPacket,
     Scanning,
     Receiving,
     Preparing,
@@ -208,7 +208,7 @@ pub struct Session {
     running: u16,
     estimator: CreditEstimator,
     batch: Batch,
-    others: bool,
+    others_waiting: bool,
     draining: bool,
     /// The deadline for the client's next action.
     until: Option<Instant>,
@@ -236,7 +236,7 @@ impl Session {
         Self {
             policy,
             timeouts,
-            state: SessionState::Asked,
+            state: SessionState::AwaitingPacket,
             rounds: 0,
             storing: 0,
             referrals: Referrals::default(),
@@ -254,7 +254,7 @@ impl Session {
             running: 0,
             estimator: CreditEstimator::default(),
             batch: Batch::default(),
-            others: false,
+            others_waiting: false,
             draining: false,
             until: Some(now + timeouts.packet),
             done: WorkDone::default(),
@@ -283,7 +283,7 @@ impl Session {
     /// Returns the job's current stage.
     pub fn stage(&self) -> JobStage {
         match self.state {
-            SessionState::Asked | SessionState::Scanning | SessionState::Receiving => {
+            SessionState::AwaitingPacket | SessionState::Scanning | SessionState::Receiving => {
                 JobStage::Receiving
             }
             SessionState::Preparing => JobStage::Preparing,
@@ -362,7 +362,7 @@ impl Session {
             (Input::Allotted(allotment), SessionState::Working) => {
                 self.allotted(allotment, effects);
             }
-            (Input::Others(others), _) => self.others = others,
+            (Input::OthersWaiting(others), _) => self.others_waiting = others,
             (Input::Drain(on), _) => self.drain(on, effects),
             (Input::Reclaimed { lease, case }, _) => self.reclaimed(now, lease, *case, effects),
             (Input::Time, _) => self.time(now, effects),
@@ -386,7 +386,7 @@ impl Session {
             return;
         }
         match (message, self.state) {
-            (WorkMessage::Packet(bytes), SessionState::Asked) => {
+            (WorkMessage::Packet(bytes), SessionState::AwaitingPacket) => {
                 match admit(&bytes, &self.policy) {
                     Ok(packet) => {
                         self.tests = packet.tests;
@@ -455,7 +455,7 @@ impl Session {
                 | WorkMessage::WantAll
                 | WorkMessage::Bases(_)
                 | WorkMessage::Ready { .. }
-                | WorkMessage::News(_)
+                | WorkMessage::Updates(_)
                 | WorkMessage::JobDied { .. }
                 | WorkMessage::Draining
                 | WorkMessage::Share(_)
@@ -557,7 +557,7 @@ impl Session {
                 is_capped,
             };
             self.out.insert(number, out);
-            match confined(&lease.case) {
+            match check_case(&lease.case) {
                 Ok(()) => {
                     effects.push(Effect::Demand(Demand::Waits(
                         number,
@@ -685,7 +685,7 @@ impl Session {
         };
         effects.push(Effect::Demand(Demand::Ended(lease)));
         self.running -= u16::from(out.queued.is_some());
-        let text = match &ending {
+        let bytes = match &ending {
             RemoteEnding::Judged(run) => run.size(),
             RemoteEnding::Failed { reason, .. } | RemoteEnding::ExecutorError { reason } => {
                 self.done.others += 1;
@@ -706,7 +706,7 @@ impl Session {
                 ending,
                 queued,
             },
-            text,
+            bytes,
             effects,
         );
     }
@@ -714,7 +714,7 @@ impl Session {
     fn enqueue_update(
         &mut self,
         now: Instant,
-        updates: LeaseUpdate,
+        update: LeaseUpdate,
         bytes: usize,
         effects: &mut Vec<Effect>,
     ) {
@@ -724,8 +724,8 @@ impl Session {
         }
         let batch = &mut self.batch;
         batch.flush_at.get_or_insert(now + MAX_UPDATE_DELAY);
-        batch.finished += usize::from(matches!(updates, LeaseUpdate::Finished { .. }));
-        batch.updates.push(updates);
+        batch.finished += usize::from(matches!(update, LeaseUpdate::Finished { .. }));
+        batch.updates.push(update);
         batch.bytes += bytes;
         let full = batch.updates.len() >= MAX_UPDATES_PER_BATCH || batch.bytes >= MAX_UPDATE_BYTES;
         // Finished leases use up credit until they are reported, so flush before this machine runs
@@ -747,7 +747,7 @@ impl Session {
             if self.state == SessionState::Working {
                 self.send_credit(self.credit, effects);
             }
-            effects.push(Effect::Send(WorkMessage::News(batch.updates)));
+            effects.push(Effect::Send(WorkMessage::Updates(batch.updates)));
         }
     }
 
@@ -757,7 +757,7 @@ impl Session {
         }
         if self.until.is_some_and(|until| until <= now) {
             let what = match self.state {
-                SessionState::Asked => "no work packet was received",
+                SessionState::AwaitingPacket => "no work packet was received",
                 SessionState::Receiving => "no blobs were received",
                 // Close rather than reject: the client may need this machine later, and should be
                 // able to queue again.
@@ -773,7 +773,7 @@ impl Session {
     /// Limits how long an idle client may keep others waiting.
     fn watch_idleness(&mut self, now: Instant) {
         if self.state == SessionState::Working {
-            let idle = self.out.is_empty() && self.others;
+            let idle = self.out.is_empty() && self.others_waiting;
             self.until = if idle {
                 self.until.or(Some(now + self.timeouts.idle))
             } else {

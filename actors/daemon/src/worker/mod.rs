@@ -146,7 +146,7 @@ pub async fn serve_runner(
     settings.hold_killed = HOLD_KILLED;
     settings.timeouts.pack = PACK_TIMEOUT;
     let (StoreAt::Named(dir) | StoreAt::Default(dir)) = &store;
-    let (part, lock, confinement) = match (open_store(dir, &settings).await, &store) {
+    let (partition, lock, confinement) = match (open_store(dir, &settings).await, &store) {
         (Err(WorkerError::Unreachable(_)), StoreAt::Default(_)) => {
             open_store(&Path::new(SYSTEM_STORE).join(host_name()), &settings).await?
         }
@@ -158,12 +158,12 @@ pub async fn serve_runner(
     {
         return Err(WorkerError::ReadableSecret(file.clone()));
     }
-    let (mut port, mut died) = WorkPort::start(&part, slots, settings, confinement);
-    if is_sweep_due(&lock) {
+    let (mut port, mut died) = WorkPort::start(&partition, slots, settings, confinement);
+    if claim_sweep(&lock) {
         port.handler.do_send(SweepInputs);
     }
     let (result, reason) = tokio::select! {
-        result = port.serve_all(runner, &part) => (result, String::new()),
+        result = port.serve_all(runner, &partition) => (result, String::new()),
         reason = stop => (Ok(()), reason),
         _ = died.recv() => (Err(WorkerError::Died), String::new()),
     };
@@ -190,16 +190,18 @@ async fn open_store(
     store: &Path,
     settings: &WorkSettings,
 ) -> Result<(PathBuf, File, Confinement), WorkerError> {
-    let (part, lock) = lock_part(store)
+    let (partition, lock) = lock_partition(store)
         .await
         .map_err(|source| WorkerError::Store {
             path: store.into(),
             source,
         })?;
     let user = guest_user();
-    let mut confinement = match work::confinement(&part, settings, user).await {
+    let mut confinement = match work::confinement(&partition, settings, user).await {
         Ok(best) => best.confinement,
-        Err(error) if user.is_some() && work::confinement(&part, settings, None).await.is_ok() => {
+        Err(error)
+            if user.is_some() && work::confinement(&partition, settings, None).await.is_ok() =>
+        {
             return Err(WorkerError::Unreachable(error));
         }
         Err(error) => return Err(error.into()),
@@ -207,7 +209,7 @@ async fn open_store(
     if confinement.extent != Extent::Full {
         confinement.extent = settings.confine;
     }
-    Ok((part, lock, confinement))
+    Ok((partition, lock, confinement))
 }
 
 /// Whether confined tests could read a file that only this user can read.
@@ -229,8 +231,8 @@ fn is_readable(file: &Path, confinement: &Confinement) -> bool {
 
 /// Returns the worker id saved in this partition of the store. The id outlives the worker, so that
 /// a run recognises a dismissed worker after it restarts.
-fn persistent_id(part: &Path) -> String {
-    let path = part.join("id");
+fn persistent_id(partition: &Path) -> String {
+    let path = partition.join("id");
     let known = std::fs::read_to_string(&path).unwrap_or_default();
     // The id includes the host name, because the store may have been copied to another machine.
     let suffix = format!("@{}", host_name().replace(' ', "-"));
@@ -246,22 +248,22 @@ fn persistent_id(part: &Path) -> String {
 
 /// Returns the first numbered directory in the store that no other worker uses, with the lock on
 /// it.
-async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
+async fn lock_partition(store: &Path) -> io::Result<(PathBuf, File)> {
     let mut number = 0_u32;
     let until = Instant::now() + LOCK_TIMEOUT;
     loop {
-        let part = std::path::absolute(store)?.join(number.to_string());
+        let partition = std::path::absolute(store)?.join(number.to_string());
         DirBuilder::new()
             .recursive(true)
             .mode(0o711)
-            .create(&part)?;
+            .create(&partition)?;
         let lock = File::options()
             .write(true)
             .create(true)
             .truncate(false)
-            .open(part.join("lock"))?;
+            .open(partition.join("lock"))?;
         match lock.try_lock() {
-            Ok(()) => return Ok((part, lock)),
+            Ok(()) => return Ok((partition, lock)),
             Err(TryLockError::WouldBlock) if Instant::now() < until => sleep(LOCK_RETRY).await,
             Err(TryLockError::WouldBlock) => number += 1,
             Err(TryLockError::Error(error)) => return Err(lock_error(error)),
@@ -269,9 +271,9 @@ async fn lock_part(store: &Path) -> io::Result<(PathBuf, File)> {
     }
 }
 
-/// Whether to sweep the store at startup, since workers rarely live until the handler's periodic
-/// sweep. The lock file's modification time records the last sweep.
-fn is_sweep_due(lock: &File) -> bool {
+/// Returns whether to sweep the store at startup, since workers rarely live until the handler's
+/// periodic sweep. If so, records the sweep in the lock file's modification time.
+fn claim_sweep(lock: &File) -> bool {
     let age = lock
         .metadata()
         .and_then(|it| it.modified())
@@ -289,7 +291,7 @@ struct WorkPort {
 
 impl WorkPort {
     fn start(
-        part: &Path,
+        partition: &Path,
         slots: u16,
         settings: WorkSettings,
         confinement: Confinement,
@@ -310,8 +312,8 @@ impl WorkPort {
             trusted: TrustedKeys::from_iter([own]),
             slots,
             store_paths: settings.store_paths(
-                part.join("blobs"),
-                part.join("work"),
+                partition.join("blobs"),
+                partition.join("work"),
                 confinement.user,
             ),
             settings,
@@ -329,12 +331,15 @@ impl WorkPort {
         (port, died)
     }
 
-    async fn serve_all(&mut self, runner: RunnerAt, part: &Path) -> Result<(), WorkerError> {
+    async fn serve_all(&mut self, runner: RunnerAt, partition: &Path) -> Result<(), WorkerError> {
         let (place, stream) = match runner {
             RunnerAt::Stdio => ("standard input".into(), stdio()),
             RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
             RunnerAt::Address(joining) => {
-                let id = joining.id.clone().unwrap_or_else(|| persistent_id(part));
+                let id = joining
+                    .id
+                    .clone()
+                    .unwrap_or_else(|| persistent_id(partition));
                 return joining.serve(&id, self).await;
             }
         };
@@ -421,16 +426,16 @@ mod tests {
     async fn workers_at_the_same_time_have_parts_of_their_own_and_later_ones_reuse_them() {
         tokio::time::pause();
         let store = tempfile::tempdir().unwrap();
-        let first = lock_part(store.path()).await.unwrap();
-        let second = lock_part(store.path()).await.unwrap();
+        let first = lock_partition(store.path()).await.unwrap();
+        let second = lock_partition(store.path()).await.unwrap();
         assert_eq!(
             [&first.0, &second.0],
             [&store.path().join("0"), &store.path().join("1")]
         );
-        assert!(!is_sweep_due(&first.1));
+        assert!(!claim_sweep(&first.1));
         first.1.set_modified(SystemTime::UNIX_EPOCH).unwrap();
-        assert!(is_sweep_due(&first.1) && !is_sweep_due(&first.1));
+        assert!(claim_sweep(&first.1) && !claim_sweep(&first.1));
         first.1.unlock().unwrap();
-        assert_eq!(lock_part(store.path()).await.unwrap().0, first.0);
+        assert_eq!(lock_partition(store.path()).await.unwrap().0, first.0);
     }
 }

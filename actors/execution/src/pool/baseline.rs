@@ -30,14 +30,14 @@ pub(super) trait Rerun {
 
 /// Returns the test with its program replaced by the baseline's.
 fn on_baseline(baseline: &Baseline, case: &TestCase) -> TestCase {
-    let own = match &case.program {
+    let tested = match &case.program {
         Program::Shell(path) => path.relative(),
         Program::Builtin => BUILTIN_ENGINE.into(),
     };
-    let own = Path::new(&own).file_name().unwrap_or_default();
+    let tested = Path::new(&tested).file_name().unwrap_or_default();
     let name = match &baseline.engine {
-        Some((engine, counterpart)) if own == engine.as_str() => counterpart.as_ref(),
-        _ => own,
+        Some((engine, counterpart)) if tested == engine.as_str() => counterpart.as_ref(),
+        _ => tested,
     };
     let path = Path::new(&baseline.dir).join(name);
     TestCase {
@@ -267,9 +267,9 @@ mod tests {
 
     #[test]
     fn the_engine_has_its_counterpart_and_other_programs_their_namesakes() {
-        for (own, old) in [("out/d8", "/old/d8.before"), ("out/cctest", "/old/cctest")] {
+        for (tested, old) in [("out/d8", "/old/d8.before"), ("out/cctest", "/old/cctest")] {
             let mut case = TestCase::for_tests("a");
-            case.program = Program::Shell(Arg::Path(own.into()));
+            case.program = Program::Shell(Arg::Path(tested.into()));
             assert_eq!(on_baseline(&baseline(), &case).relative_argv()[0], old);
         }
     }

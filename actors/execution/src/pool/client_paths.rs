@@ -74,19 +74,19 @@ impl ClientPaths {
         loop {
             let found = searches
                 .iter_mut()
-                .filter_map(|(places, length, to)| {
-                    while places.next_if(|place| *place < at).is_some() {}
-                    Some((*places.peek()?, *length, *to))
+                .filter_map(|(offsets, length, to)| {
+                    while offsets.next_if(|offset| *offset < at).is_some() {}
+                    Some((*offsets.peek()?, *length, *to))
                 })
-                .min_by_key(|(place, ..)| *place)
-                .filter(|(place, ..)| *place < until);
-            let Some((place, length, to)) = found else {
+                .min_by_key(|(offset, ..)| *offset)
+                .filter(|(offset, ..)| *offset < until);
+            let Some((offset, length, to)) = found else {
                 break;
             };
             let written = written.get_or_insert_with(Vec::new);
-            written.extend_from_slice(&bytes[at..place]);
+            written.extend_from_slice(&bytes[at..offset]);
             written.extend_from_slice(to);
-            at = place + length;
+            at = offset + length;
         }
         let end = at.max(until);
         match written {

@@ -18,7 +18,7 @@ use super::client_paths::ClientPaths;
 use super::evidence::OomKills;
 use super::permits::Permits;
 use super::persistent::PersistentProcesses;
-use super::prerequisites::{Setups, SmokeTests};
+use super::prerequisites::{SetupCommands, SmokeTests};
 use super::services::Services;
 use crate::executor::{LeaseId, LeaseResult};
 
@@ -93,18 +93,18 @@ pub struct Control {
     /// The smoke tests of the run's engines.
     pub(super) smoke_tests: SmokeTests,
     /// The setup commands of the run's tests.
-    pub(super) setups: Setups,
+    pub(super) setup_commands: SetupCommands,
     /// The services of the run's tests.
     pub(super) services: Services,
     /// The fork servers of the built-in shell.
-    pub(super) servers: PersistentProcesses,
+    pub(super) fork_servers: PersistentProcesses,
     /// The warm engines.
-    pub(super) engines: PersistentProcesses,
+    pub(super) warm_engines: PersistentProcesses,
     pub(super) oom_kills: OomKills,
     /// The remaining number of failures for which this machine collects stacks (`--stacks`).
-    pub(super) stacks: Budget,
+    pub(super) stack_budget: Budget,
     /// The remaining number of baseline checks. Each runs one passing test on the baseline.
-    pub(super) baseline_checks: Budget,
+    pub(super) baseline_budget: Budget,
     /// One stop switch per thread.
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
@@ -141,13 +141,13 @@ impl Control {
             smoke_tests: SmokeTests::new(setup.exec.smoke_tests.clone(), move |reason| {
                 report(reason);
             }),
-            stacks: Budget::new(setup.exec.stacks),
-            baseline_checks: Budget::new(Baseline::MAX_CHECKS),
+            stack_budget: Budget::new(setup.exec.stacks),
+            baseline_budget: Budget::new(Baseline::MAX_CHECKS),
             setup,
-            setups: Setups::default(),
+            setup_commands: SetupCommands::default(),
             services: Services::default(),
-            servers: PersistentProcesses::default(),
-            engines: PersistentProcesses::default(),
+            fork_servers: PersistentProcesses::default(),
+            warm_engines: PersistentProcesses::default(),
             oom_kills: OomKills::from_now(),
             switches,
             state: Mutex::default(),
@@ -238,8 +238,8 @@ impl Control {
     /// Withdraws leases: queued ones never start, and running ones are stopped.
     pub fn withdraw(&self, leases: &[LeaseId]) {
         for &lease in leases {
-            let queued = self.state().queued.remove(&lease);
-            if !queued {
+            let was_queued = self.state().queued.remove(&lease);
+            if !was_queued {
                 self.switches.iter().any(|switch| switch.withdraw(lease));
             }
         }
@@ -305,8 +305,8 @@ impl Control {
     /// Kills the services, and all idle fork servers and warm engines.
     pub fn end_persistent_processes(&self) {
         self.services.end();
-        self.servers.end();
-        self.engines.end();
+        self.fork_servers.end();
+        self.warm_engines.end();
     }
 
     fn state(&self) -> MutexGuard<'_, ControlState> {

@@ -73,7 +73,8 @@ pub fn debug(
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     case.prefix.splice(..0, debugger.iter().cloned());
-    // The debugger inherits the terminal and this process's resource limits.
+    // Reset the test's stream and limit settings to their defaults, so that the debugger can
+    // inherit ours. `Pipes` is merely the default.
     if let Some(process) = &mut case.process {
         process.streams = Streams::Pipes;
         process.input = None;

@@ -60,7 +60,7 @@ impl RunEvidence<'_> {
             let reason = match &output.subtests {
                 // Subtest results explain a file's failure better than its raw output does.
                 Some(subtests) if judgement.outcome == Outcome::Fail => Reason {
-                    place: self.place_of_first(subtests),
+                    place: self.first_failure_location(subtests),
                     message: why.clone(),
                 },
                 _ => self.reason(&output, why, difference.as_deref()),
@@ -72,7 +72,7 @@ impl RunEvidence<'_> {
             && let Some(failing) = subtests.with_failures_as_unexpected()
         {
             self.add_source(
-                self.place_of_first(&failing).as_ref(),
+                self.first_failure_location(&failing).as_ref(),
                 &mut output,
                 &judgement,
             );
@@ -108,11 +108,13 @@ impl RunEvidence<'_> {
         };
         let name = self.shown(&compiled.with_extension(""));
         if let Some(why) = &mut judgement.why {
-            let named = renamed(why.as_bytes(), name.as_bytes(), origin);
+            let named = replace_locations(why.as_bytes(), name.as_bytes(), origin);
             *why = String::from_utf8_lossy(&named).into_owned();
         }
         for stream in [&mut output.stdout, &mut output.stderr] {
-            rewrite_parts(stream, |part| renamed(part, name.as_bytes(), origin));
+            rewrite_parts(stream, |part| {
+                replace_locations(part, name.as_bytes(), origin)
+            });
         }
     }
 
@@ -126,17 +128,22 @@ impl RunEvidence<'_> {
     }
 
     /// Returns the location of the failing subtest that reports list first.
-    fn place_of_first(&self, subtests: &Subtests) -> Option<SourceLine> {
+    fn first_failure_location(&self, subtests: &Subtests) -> Option<SourceLine> {
         let unexpected = flotilla_judge::unexpected_subtests(subtests);
         unexpected.first()?.place(self.case)
     }
 
     /// Attaches a source excerpt around the failure's location to the output.
-    fn add_source(&self, place: Option<&SourceLine>, output: &mut Output, judgement: &Judgement) {
-        if let Some(place) = place
-            && let Some(file) = self.visible_file(place)
-            && let since = self.time_of_source(place, output, judgement)
-            && let Some(excerpt) = excerpt(self.root, &file, place.line, since)
+    fn add_source(
+        &self,
+        location: Option<&SourceLine>,
+        output: &mut Output,
+        judgement: &Judgement,
+    ) {
+        if let Some(location) = location
+            && let Some(file) = self.visible_file(location)
+            && let since = self.time_of_source(location, output, judgement)
+            && let Some(excerpt) = excerpt(self.root, &file, location.line, since)
         {
             output.diagnosis_mut().source = Some(excerpt);
         }
@@ -145,9 +152,9 @@ impl RunEvidence<'_> {
     /// Returns the file of a location, but only if it is a non-hidden file in the tree or the test
     /// itself. The test controls the location, and the excerpt ends up in reports that may be
     /// published.
-    fn visible_file(&self, place: &SourceLine) -> Option<PathBuf> {
+    fn visible_file(&self, location: &SourceLine) -> Option<PathBuf> {
         // A symlink may point anywhere, so check the resolved path.
-        let file = self.root.join(&place.file).real_path().ok()?;
+        let file = self.root.join(&location.file).real_path().ok()?;
         let Ok(below_root) = file.strip_prefix(self.root.real_path().ok()?) else {
             // The file is outside the tree, as with an external test262 checkout, so only show it
             // if it is the test itself.
@@ -162,11 +169,11 @@ impl RunEvidence<'_> {
     /// the engine was built.
     fn time_of_source(
         &self,
-        place: &SourceLine,
+        location: &SourceLine,
         output: &Output,
         judgement: &Judgement,
     ) -> Option<SystemTime> {
-        let is_of_test = self.case.source_file() == Some(&place.file);
+        let is_of_test = self.case.source_file() == Some(&location.file);
         // A client's files are stamped with the time at which they arrived, so the engine's
         // modification time would not show when it was built.
         if judgement.outcome != Outcome::Crash || is_of_test || self.client.is_some() {
@@ -218,8 +225,8 @@ fn excerpt(
     }
     // Some engines also treat these characters as line terminators, so their line numbers may
     // differ from ours.
-    let has_other_end = |text: &str| text.contains(['\r', '\u{2028}', '\u{2029}']);
-    if source.lines().take(line).any(has_other_end) {
+    let has_other_terminator = |text: &str| text.contains(['\r', '\u{2028}', '\u{2029}']);
+    if source.lines().take(line).any(has_other_terminator) {
         return None;
     }
     source.lines().nth(line.checked_sub(1)?)?;
@@ -303,7 +310,7 @@ pub fn expected_output(
 }
 
 /// Replaces each location in `NAME.js` or `NAME.harness.js` that `origin` can resolve.
-fn renamed<'t>(
+fn replace_locations<'t>(
     text: &'t [u8],
     name: &[u8],
     origin: impl Fn(bool, Option<usize>) -> Option<String>,
@@ -331,11 +338,11 @@ fn renamed<'t>(
         let line = std::str::from_utf8(digits)
             .ok()
             .and_then(|digits| digits.parse().ok());
-        let Some(place) = origin(in_harness, line) else {
+        let Some(location) = origin(in_harness, line) else {
             continue;
         };
         written.extend_from_slice(&text[copied..start]);
-        written.extend_from_slice(place.as_bytes());
+        written.extend_from_slice(location.as_bytes());
         let length = line.map_or(0, |_| 1 + digits.len());
         copied = text.len() - after.len() + length;
     }
@@ -377,7 +384,7 @@ impl OomKills {
 
     /// Claims one of the `kills` so far. Returns false if all are accounted for.
     fn claim(&self, kills: u64) -> bool {
-        let next = |known| (known < kills).then(|| known + 1);
+        let next = |accounted| (accounted < kills).then(|| accounted + 1);
         self.0
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
             .is_ok()
@@ -398,7 +405,7 @@ mod tests {
         };
         let text =
             "at /x/c.js:12:3\nat f (/x/c.harness.js:7)\n/x/c.js:1: /x/c.js, /x/c.json /x/c.js";
-        let named = renamed(text.as_bytes(), b"/x/c", origin).into_owned();
+        let named = replace_locations(text.as_bytes(), b"/x/c", origin).into_owned();
         assert_eq!(
             String::from_utf8(named).unwrap(),
             "at /t/a.js:11:3\nat f (/t/assert.js:7)\n/x/c.js:1: /t/a.js, /x/c.json /t/a.js"

@@ -21,7 +21,7 @@ pub struct Permits {
 
 #[derive(Debug, Default)]
 struct PermitsState {
-    last: u64,
+    last_number: u64,
     claimed: BTreeMap<u64, Exclusion>,
     granted: Vec<u64>,
     /// Whether permits are waived because no daemon is available, in which case every test may run.
@@ -37,7 +37,7 @@ impl PermitsState {
 /// One test's request for a permit. Dropping it releases the permit to the next test.
 #[derive(Debug)]
 pub struct Permit {
-    of: Arc<Permits>,
+    permits: Arc<Permits>,
     number: u64,
 }
 
@@ -58,12 +58,12 @@ impl Permits {
     pub fn claim(self: &Arc<Self>, case: &TestCase, isolated: bool) -> Option<Permit> {
         let exclusion = Exclusion::from_case(case, self.max_heavy, isolated)?;
         let mut state = self.state();
-        state.last += 1;
-        let number = state.last;
+        state.last_number += 1;
+        let number = state.last_number;
         state.claimed.insert(number, exclusion);
         self.changed.notify_one();
         Some(Permit {
-            of: Arc::clone(self),
+            permits: Arc::clone(self),
             number,
         })
     }
@@ -75,7 +75,7 @@ impl Permits {
     }
 
     /// Waits until the daemon should be polled, and returns all claims.
-    pub async fn due(&self) -> Vec<(u64, Exclusion)> {
+    pub async fn next_poll(&self) -> Vec<(u64, Exclusion)> {
         tokio::select! {
             () = self.changed.notified() => {}
             () = tokio::time::sleep(Self::POLL_INTERVAL), if self.is_awaited() => {}
@@ -103,10 +103,12 @@ impl Permits {
 impl Permit {
     /// Blocks for up to `timeout` until the test may run. Returns whether it may.
     pub fn wait(&self, timeout: Duration) -> bool {
-        let waited = self
-            .of
-            .granted
-            .wait_timeout_while(self.of.state(), timeout, |state| !state.allows(self.number));
+        let waited =
+            self.permits
+                .granted
+                .wait_timeout_while(self.permits.state(), timeout, |state| {
+                    !state.allows(self.number)
+                });
         waited
             .unwrap_or_else(PoisonError::into_inner)
             .0
@@ -116,7 +118,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.of.state().claimed.remove(&self.number);
-        self.of.changed.notify_one();
+        self.permits.state().claimed.remove(&self.number);
+        self.permits.changed.notify_one();
     }
 }

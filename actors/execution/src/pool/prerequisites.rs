@@ -54,7 +54,7 @@ impl SmokeTests {
             }
             let mut passed = lock(passed);
             if passed.is_none() {
-                let failure = match run(&smoke_test.beside(case)) {
+                let failure = match run(&smoke_test.case_like(case)) {
                     // The smoke test was stopped, so leave it pending for the next test.
                     Ok(None) => return false,
                     Ok(Some(output)) => smoke_test_failure(smoke_test, &output)
@@ -143,14 +143,14 @@ impl SetupError {
 
 /// Returns the last lines of both streams of a process, each after a line break.
 pub(super) fn output_tail(output: &Output) -> String {
-    let mut words = String::new();
+    let mut tail = String::new();
     for stream in [&output.stdout, &output.stderr] {
         let printed = last_lines(&stream.text());
         if !printed.is_empty() {
-            words = format!("{words}\n{printed}");
+            tail = format!("{tail}\n{printed}");
         }
     }
-    words
+    tail
 }
 
 /// Returns the last lines of `text`, since what a program prints last usually explains its failure.
@@ -167,11 +167,11 @@ type SetupResult = Option<Result<(), SetupError>>;
 
 /// Runs each setup command once, before the first test that needs it.
 #[derive(Debug, Default)]
-pub(super) struct Setups {
+pub(super) struct SetupCommands {
     done: OnceMap<SetupCommand, Result<(), SetupError>>,
 }
 
-impl Setups {
+impl SetupCommands {
     /// Returns the cached result of a command, or calls `run` if no result is cached yet. Blocks
     /// while another thread runs the same command. Returns `None` if the command was stopped, in
     /// which case it runs again for the next test that needs it.
@@ -281,7 +281,7 @@ mod tests {
             unset_env: Vec::new(),
             timeout: Duration::from_secs(seconds),
         };
-        let setups = Setups::default();
+        let setups = SetupCommands::default();
         assert_eq!(setups.result(&command(1), || None), None);
         assert_eq!(
             setups.result(&command(1), || Some(Err(SetupError::new(

@@ -22,7 +22,7 @@ use flotilla_os::process::scratch;
 pub const NAME: &str = ".flotilla-compiled.js";
 /// The maximum bytes of shared files cached per thread. The entire test262 harness is less than
 /// half of this.
-const MAX_SHARED: usize = 1 << 20;
+const MAX_SHARED_BYTES: usize = 1 << 20;
 
 /// Why a test's file cannot be generated. The message reads well after "cannot assemble the test:
 /// ".
@@ -65,7 +65,7 @@ pub struct ScratchDir {
     links: Vec<PathBuf>,
     slot: usize,
     /// The directory that the running test was given.
-    given: Option<PathBuf>,
+    test_dir: Option<PathBuf>,
 }
 
 /// A cache of files that many recipes include, such as a harness, so that each is read once per
@@ -93,7 +93,7 @@ impl ScratchDir {
             shared: SharedFiles::default(),
             links: Vec::new(),
             slot,
-            given: None,
+            test_dir: None,
         }
     }
 
@@ -107,7 +107,7 @@ impl ScratchDir {
     pub(super) fn dir_for_test(&mut self) -> Result<&Path, ScratchError> {
         let path = self.scratch.join(self.slot.to_string());
         match scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
-            Ok(()) => Ok(self.given.insert(path)),
+            Ok(()) => Ok(self.test_dir.insert(path)),
             Err(source) => Err(ScratchError::Write { path, source }),
         }
     }
@@ -137,7 +137,7 @@ impl ScratchDir {
     /// Removes what a test has left in the directory that it was given.
     pub(super) fn clear(&mut self) {
         let is_empty = |dir| fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none());
-        if let Some(dir) = &self.given.take()
+        if let Some(dir) = &self.test_dir.take()
             && !is_empty(dir)
         {
             scratch::remove(dir);
@@ -229,7 +229,7 @@ impl SharedFiles {
             return Ok(bytes.clone());
         }
         let bytes = read_tree_file(root, path)?;
-        if self.size + bytes.len() <= MAX_SHARED {
+        if self.size + bytes.len() <= MAX_SHARED_BYTES {
             self.size += bytes.len();
             self.contents.insert(path.to_owned(), bytes.clone());
         }
@@ -250,19 +250,19 @@ impl ReusedFile {
         // A test may have removed or replaced the file, so only reuse the handle if it still refers
         // to `path`.
         let same = |file: &File| {
-            let (Ok(own), Ok(there)) = (file.metadata(), fs::symlink_metadata(path)) else {
+            let (Ok(opened), Ok(at_path)) = (file.metadata(), fs::symlink_metadata(path)) else {
                 return false;
             };
-            is_same_file(&own, &there)
+            is_same_file(&opened, &at_path)
         };
         match &mut self.0 {
-            Some((file, before)) if same(file) => {
+            Some((file, old_length)) if same(file) => {
                 file.rewind()?;
                 file.write_all(bytes)?;
-                if length < *before {
+                if length < *old_length {
                     file.set_len(length)?;
                 }
-                *before = length;
+                *old_length = length;
             }
             _ => {
                 make()?;
@@ -300,7 +300,7 @@ mod tests {
 
     use super::*;
 
-    fn own(root: &Path) -> ReadRoot {
+    fn opened(root: &Path) -> ReadRoot {
         root.into()
     }
 
@@ -318,7 +318,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut bench = ScratchDir::new(&dir.path().join("run"), 3);
         let mut content = |text_: &str| {
-            fs::read_to_string(bench.put(&text(text_, &[]), &own(dir.path())).unwrap())
+            fs::read_to_string(bench.put(&text(text_, &[]), &opened(dir.path())).unwrap())
         };
         assert_eq!(content("long text").unwrap(), "long text");
         assert_eq!(content("short").unwrap(), "short");
@@ -341,7 +341,7 @@ mod tests {
                         harness,
                         ..text("test", &[])
                     },
-                    &own(dir.path()),
+                    &opened(dir.path()),
                 )
                 .unwrap();
             (
@@ -363,11 +363,11 @@ mod tests {
         fs::write(dir.path().join("x_FIXTURE.js"), "fixture").unwrap();
         let mut bench = ScratchDir::new(&dir.path().join("run"), 0);
         let path = bench
-            .put(&text("a", &["x_FIXTURE.js"]), &own(dir.path()))
+            .put(&text("a", &["x_FIXTURE.js"]), &opened(dir.path()))
             .unwrap();
         let beside = path.with_file_name("x_FIXTURE.js");
         assert_eq!(fs::read_to_string(&beside).unwrap(), "fixture");
-        bench.put(&text("a", &[]), &own(dir.path())).unwrap();
+        bench.put(&text("a", &[]), &opened(dir.path())).unwrap();
         assert!(fs::symlink_metadata(&beside).is_err());
     }
 
@@ -377,7 +377,7 @@ mod tests {
         let file = dir.path().join("file");
         fs::write(&file, "").unwrap();
         let error = ScratchDir::new(&file, 0)
-            .put(&text("a", &[]), &own(dir.path()))
+            .put(&text("a", &[]), &opened(dir.path()))
             .unwrap_err();
         assert!(error.to_string().starts_with("cannot write "), "{error}");
         assert!(matches!(error, ScratchError::Write { .. }));

@@ -181,13 +181,13 @@ impl StackCollector<'_> {
         let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
         let printed = output.stdout.text();
         // The test writes to the same stream, so only match whole debugger lines.
-        let about_process = if debugger == GDB[0] {
+        let process_prefix = if debugger == GDB[0] {
             "[Inferior 1 (process "
         } else {
             "Process "
         };
         let reports_exit =
-            |line: &str| line.starts_with(about_process) && line.contains(" exited ");
+            |line: &str| line.starts_with(process_prefix) && line.contains(" exited ");
         if printed.lines().any(reports_exit) && !printed.contains("(lldb) thread backtrace") {
             return Ok((debugger, None));
         }
@@ -212,12 +212,12 @@ impl StackCollector<'_> {
         // gdb starts its program through $SHELL. Use /bin/sh, because other shells might read the
         // user's startup files.
         env.insert("SHELL".into(), "/bin/sh".into());
-        for (constant, rest) in commands {
+        for (fixed_args, rest) in commands {
             if self.switch.is_raised() {
                 return Err(DebuggerError::Stopped);
             }
-            let name = constant[0];
-            let argv = [os_args(constant), rest].concat();
+            let name = fixed_args[0];
+            let argv = [os_args(fixed_args), rest].concat();
             let launch = Launch {
                 argv: &argv,
                 env: &env,
@@ -324,8 +324,8 @@ fn frames<'a>(lines: impl Iterator<Item = &'a str>) -> Option<String> {
 /// Returns the error for a debugger that printed no frames, quoting its most informative line.
 fn no_frames_error(debugger: &'static str, output: &Output) -> DebuggerError {
     let stderr = output.stderr.text();
-    let about_tracing = stderr.lines().find(|line| line.contains("ptrace: "));
-    let line = about_tracing.or_else(|| stderr.lines().last());
+    let ptrace_line = stderr.lines().find(|line| line.contains("ptrace: "));
+    let line = ptrace_line.or_else(|| stderr.lines().last());
     let line = line.map_or_else(|| format!("it {}", output.exit.verb_phrase()), String::from);
     DebuggerError::Refused(debugger, untrusted_text(line, SHORT))
 }

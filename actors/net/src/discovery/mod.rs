@@ -178,7 +178,7 @@ pub struct Discovery {
     sequence: u64,
     notices: Recipient<Notice>,
     timer: Timer,
-    missed: bool,
+    is_missed_notice_pending: bool,
 }
 
 impl Discovery {
@@ -224,7 +224,7 @@ impl Discovery {
             sequence: 0,
             notices,
             timer: Timer::default(),
-            missed: false,
+            is_missed_notice_pending: false,
         }))
     }
 
@@ -263,10 +263,10 @@ impl Discovery {
     /// there was room.
     fn notify(&mut self, notice: Notice, context: &mut Context<Self>) -> bool {
         let is_sent = self.notices.try_send(notice).is_ok();
-        if !is_sent && !self.missed {
-            self.missed = true;
+        if !is_sent && !self.is_missed_notice_pending {
+            self.is_missed_notice_pending = true;
             context.run_later(MISSED_NOTICE_DELAY, |this, context| {
-                this.missed = false;
+                this.is_missed_notice_pending = false;
                 this.notify(Notice::Missed, context);
             });
         }

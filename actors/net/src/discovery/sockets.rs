@@ -60,7 +60,7 @@ impl Sender {
 
 /// The sockets of one address, except those that could not be opened.
 pub(super) struct InterfaceSockets {
-    pub(super) nic: Nic,
+    pub(super) nic: InterfaceAddress,
     pub(super) receivers: Vec<Receiver>,
     pub(super) group: Option<Sender>,
     /// Sends to the group from this address. By default the OS uses a link-local source address for
@@ -75,7 +75,7 @@ impl InterfaceSockets {
     /// Opens as many sockets as possible. For each failure, calls `warn` with the socket's purpose
     /// and the error.
     pub(super) fn open(
-        nic: Nic,
+        nic: InterfaceAddress,
         network: &Network,
         mut warn: impl FnMut(&str, &io::Error),
     ) -> Self {
@@ -88,7 +88,7 @@ impl InterfaceSockets {
             is_complete: true,
         };
 
-        if interface.nic.joins {
+        if interface.nic.joins_group {
             match interface.open_group(network) {
                 Ok((receiver, sender)) => {
                     interface.receivers.push(receiver);
@@ -169,7 +169,9 @@ impl InterfaceSockets {
                 });
             }
             IpAddr::V6(address)
-                if self.nic.joins && !address.is_unicast_link_local() && !address.is_loopback() =>
+                if self.nic.joins_group
+                    && !address.is_unicast_link_local()
+                    && !address.is_loopback() =>
             {
                 socket.set_multicast_if_v6(self.nic.index)?;
                 socket.set_multicast_hops_v6(1)?;
@@ -292,7 +294,7 @@ pub enum Interfaces {
 
 /// One address of one interface.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Nic {
+pub(super) struct InterfaceAddress {
     pub(super) name: String,
     pub(super) index: u32,
     pub(super) address: IpAddr,
@@ -300,11 +302,11 @@ pub(super) struct Nic {
     pub(super) broadcast: Option<Ipv4Addr>,
     /// Whether this address joins the multicast group. Every IPv4 address does, but only one IPv6
     /// address per interface, because additional ones would receive duplicates.
-    pub(super) joins: bool,
+    pub(super) joins_group: bool,
 }
 
 /// Returns the addresses to use, sorted and without duplicates.
-pub(super) fn choose(all: Vec<Interface>, wanted: &Interfaces) -> Vec<Nic> {
+pub(super) fn choose(all: Vec<Interface>, wanted: &Interfaces) -> Vec<InterfaceAddress> {
     let up = |interface: &Interface| {
         use IfOperStatus::{Down, LowerLayerDown, NotPresent};
         !matches!(interface.oper_status, Down | LowerLayerDown | NotPresent)
@@ -319,19 +321,19 @@ pub(super) fn choose(all: Vec<Interface>, wanted: &Interfaces) -> Vec<Nic> {
             }
         }
     }
-    let mut nics: Vec<Nic> = usable.into_iter().map(nic).collect();
+    let mut nics: Vec<InterfaceAddress> = usable.into_iter().map(nic).collect();
     nics.sort();
     nics.dedup();
     // One IPv6 address is enough, because the group is joined by interface index. With IPv4, each
     // of an interface's networks must be reached from its own address.
     let mut joined = BTreeSet::new();
     for nic in &mut nics {
-        nic.joins = nic.address.is_ipv4() || joined.insert(nic.index);
+        nic.joins_group = nic.address.is_ipv4() || joined.insert(nic.index);
     }
     nics
 }
 
-fn nic(interface: Interface) -> Nic {
+fn nic(interface: Interface) -> InterfaceAddress {
     let index = interface.index.unwrap_or(0);
     let broadcast = match &interface.addr {
         // A network of one or two addresses has no broadcast address.
@@ -340,12 +342,12 @@ fn nic(interface: Interface) -> Nic {
         }
         IfAddr::V4(_) | IfAddr::V6(_) => None,
     };
-    Nic {
+    InterfaceAddress {
         address: interface.addr.ip(),
         name: interface.name,
         index,
         broadcast,
-        joins: true,
+        joins_group: true,
     }
 }
 
@@ -387,7 +389,7 @@ mod tests {
         }
     }
 
-    fn names(nics: &[Nic]) -> Vec<&str> {
+    fn names(nics: &[InterfaceAddress]) -> Vec<&str> {
         nics.iter().map(|nic| nic.name.as_str()).collect()
     }
 
@@ -427,11 +429,11 @@ mod tests {
             v6("eth0", "fd00::1"),
             v4("eth0", [10, 77, 0, 2], 24),
         ];
-        let joins: Vec<bool> = choose(all, &Interfaces::All)
+        let joins_group: Vec<bool> = choose(all, &Interfaces::All)
             .iter()
-            .map(|nic| nic.joins)
+            .map(|nic| nic.joins_group)
             .collect();
-        assert_eq!(joins, [true, true, false]);
+        assert_eq!(joins_group, [true, true, false]);
     }
 
     #[test]

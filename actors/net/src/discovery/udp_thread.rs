@@ -15,7 +15,7 @@ use flotilla_messages::datagram::MAX_DATAGRAM_BYTES;
 use flotilla_messages::{Datagram, DatagramError};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::sockets::{InterfaceSockets, Network, Nic, UnicastSockets, choose};
+use super::sockets::{InterfaceAddress, InterfaceSockets, Network, UnicastSockets, choose};
 use crate::membership::{DeliveryMode, Destination};
 
 /// Maximum number of datagrams queued for sending.
@@ -72,7 +72,7 @@ impl SharedCounters {
 pub(super) struct UdpThread {
     /// The UDP port that only this peer uses.
     pub(super) unicast_port: u16,
-    orders: SyncSender<OutgoingDatagram>,
+    outgoing: SyncSender<OutgoingDatagram>,
     wake: Option<PipeWriter>,
     thread: Option<JoinHandle<()>>,
 }
@@ -94,10 +94,10 @@ impl UdpThread {
         counters: SharedCounters,
         actor: Recipient<Received>,
     ) -> io::Result<Self> {
-        let own = UnicastSockets::open()?;
-        let unicast_port = own.port;
-        let (waiting, waking) = io::pipe()?;
-        let (orders, queue) = sync_channel(QUEUE);
+        let unicast = UnicastSockets::open()?;
+        let unicast_port = unicast.port;
+        let (wake_reader, wake_writer) = io::pipe()?;
+        let (outgoing, queue) = sync_channel(QUEUE);
 
         let receiving = Receiving {
             own_key,
@@ -106,7 +106,7 @@ impl UdpThread {
             actor,
         };
         let mut thread = UdpLoop {
-            own,
+            unicast,
             interfaces: Vec::new(),
             addresses: BTreeSet::new(),
             group_heard: BTreeMap::new(),
@@ -114,7 +114,7 @@ impl UdpThread {
             warned: BTreeMap::new(),
             network,
             queue,
-            waiting,
+            wake_reader,
             receiving,
         };
         let thread = std::thread::Builder::new()
@@ -122,8 +122,8 @@ impl UdpThread {
             .spawn(move || thread.run())?;
         Ok(Self {
             unicast_port,
-            orders,
-            wake: Some(waking),
+            outgoing,
+            wake: Some(wake_writer),
             thread: Some(thread),
         })
     }
@@ -134,7 +134,7 @@ impl UdpThread {
     /// Returns [`ThreadEnded`] if the thread has exited, which it normally never does.
     pub(super) fn send(&self, to: Destination, bytes: Vec<u8>) -> Result<(), ThreadEnded> {
         let mut wake = self.wake.as_ref().ok_or(ThreadEnded)?;
-        match self.orders.try_send(OutgoingDatagram { to, bytes }) {
+        match self.outgoing.try_send(OutgoingDatagram { to, bytes }) {
             // This cannot block: the pipe holds far more bytes than the queue holds datagrams.
             Ok(()) => wake.write_all(&[0]).map_err(|_| ThreadEnded),
             Err(TrySendError::Full(_)) => Ok(()),
@@ -163,9 +163,9 @@ struct Receiving {
 }
 
 impl Receiving {
-    /// Reads up to [`MAX_READS_PER_SOCKET`] datagrams. Calls `good` with the sender of each valid
-    /// one.
-    fn read(&self, socket: &UdpSocket, mode: DeliveryMode, mut good: impl FnMut(IpAddr)) {
+    /// Reads up to [`MAX_READS_PER_SOCKET`] datagrams. Calls `on_valid` with the sender of each
+    /// valid one.
+    fn read(&self, socket: &UdpSocket, mode: DeliveryMode, mut on_valid: impl FnMut(IpAddr)) {
         // One byte more than the largest datagram, so that a longer one is recognized.
         let mut buffer = [0; MAX_DATAGRAM_BYTES + 1];
         for _ in 0..MAX_READS_PER_SOCKET {
@@ -182,7 +182,7 @@ impl Receiving {
             match Datagram::open(bytes) {
                 Ok(datagram) => {
                     self.counters.lock().good += 1;
-                    good(from.ip());
+                    on_valid(from.ip());
                     let received = Received {
                         datagram,
                         from,
@@ -202,7 +202,7 @@ impl Receiving {
 }
 
 struct UdpLoop {
-    own: UnicastSockets,
+    unicast: UnicastSockets,
     interfaces: Vec<InterfaceSockets>,
     /// All addresses of this machine that discovery uses. A datagram from one of them did not cross
     /// a network.
@@ -217,7 +217,7 @@ struct UdpLoop {
     warned: BTreeMap<String, String>,
     network: Network,
     queue: Receiver<OutgoingDatagram>,
-    waiting: PipeReader,
+    wake_reader: PipeReader,
     receiving: Receiving,
 }
 
@@ -252,11 +252,11 @@ impl UdpLoop {
             .iter()
             .flat_map(|interface| &interface.receivers)
             .map(|receiver| &receiver.socket);
-        let sockets = [&self.own.v4]
+        let sockets = [&self.unicast.v4]
             .into_iter()
-            .chain(&self.own.v6)
+            .chain(&self.unicast.v6)
             .chain(receivers);
-        let mut polled = vec![PollFd::new(&self.waiting, PollFlags::IN)];
+        let mut polled = vec![PollFd::new(&self.wake_reader, PollFlags::IN)];
         polled
             .extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)));
         if let Err(error) = poll(&mut polled, timeout.as_ref()) {
@@ -266,14 +266,14 @@ impl UdpLoop {
         let mut events = polled.iter().map(|fd| !fd.revents().is_empty());
         let woken = events.next().unwrap_or(false);
         let readable = events.collect();
-        let keep_running = !woken || matches!(self.waiting.read(&mut [0; QUEUE]), Ok(1..));
+        let keep_running = !woken || matches!(self.wake_reader.read(&mut [0; QUEUE]), Ok(1..));
         (keep_running, readable)
     }
 
     fn read(&mut self, readable: &[bool]) {
         let mut readable = readable.iter().copied();
         let mut ready = || readable.next().unwrap_or(false);
-        for socket in [&self.own.v4].into_iter().chain(&self.own.v6) {
+        for socket in [&self.unicast.v4].into_iter().chain(&self.unicast.v6) {
             if ready() {
                 self.receiving.read(socket, DeliveryMode::Direct, |_| ());
             }
@@ -297,7 +297,7 @@ impl UdpLoop {
     fn send(&mut self, OutgoingDatagram { to, bytes }: &OutgoingDatagram) {
         match *to {
             Destination::One(to) => {
-                if let Err(error) = self.own.send(bytes, to) {
+                if let Err(error) = self.unicast.send(bytes, to) {
                     log::debug!("cannot send to {to}: {error}");
                 }
             }
@@ -320,14 +320,14 @@ impl UdpLoop {
             .filter(|interface| interface.nic.address.is_ipv4() && interface.group.is_some())
             .map(|interface| interface.nic.index)
             .collect();
-        for (place, interface) in self.interfaces.iter().enumerate().skip(first) {
-            let Nic { index, address, .. } = interface.nic;
+        for (position, interface) in self.interfaces.iter().enumerate().skip(first) {
+            let InterfaceAddress { index, address, .. } = interface.nic;
             let family_is_used = address.is_ipv4() || ipv6_too || !with_v4.contains(&index);
             // Send from the global address first, because a peer dials the address that it sees
             // first.
             if family_is_used {
                 for group in interface.group_from_here.iter().chain(&interface.group) {
-                    results.push((place, "multicast", group.send(bytes)));
+                    results.push((position, "multicast", group.send(bytes)));
                 }
             }
             let group_is_silent = self
@@ -337,22 +337,22 @@ impl UdpLoop {
             if let Some(broadcast) = &interface.broadcast
                 && (broadcast_too || group_is_silent)
             {
-                results.push((place, "broadcast", broadcast.send(bytes)));
+                results.push((position, "broadcast", broadcast.send(bytes)));
             }
         }
-        for (place, what, result) in results {
-            let Some(interface) = self.interfaces.get_mut(place) else {
+        for (position, what, result) in results {
+            let Some(interface) = self.interfaces.get_mut(position) else {
                 continue;
             };
-            let about = about(&interface.nic, what);
+            let subject = subject(&interface.nic, what);
             match result {
                 Ok(()) => {
-                    self.warned.remove(&about);
+                    self.warned.remove(&subject);
                 }
                 Err(error) => {
                     // The sockets are opened again the next time that the interfaces are listed.
                     interface.is_complete = false;
-                    warn(&mut self.warned, about, &error);
+                    warn(&mut self.warned, subject, &error);
                 }
             }
         }
@@ -375,7 +375,7 @@ impl UdpLoop {
         self.interfaces
             .retain(|interface| interface.is_complete && nics.contains(&interface.nic));
         // New addresses come last, so that the last announcement is repeated only on them.
-        let (known, new): (Vec<&Nic>, _) = nics
+        let (known, new): (Vec<&InterfaceAddress>, _) = nics
             .iter()
             .partition(|nic| self.addresses.contains(&nic.address));
         let mut first_new = self.interfaces.len();
@@ -389,7 +389,7 @@ impl UdpLoop {
             }
             let warned = &mut self.warned;
             let interface = InterfaceSockets::open(nic.clone(), &self.network, |what, error| {
-                warn(warned, about(nic, what), error);
+                warn(warned, subject(nic, what), error);
             });
             if interface.is_complete {
                 log::info!("discovery uses {} ({})", nic.name, nic.address);
@@ -407,29 +407,29 @@ impl UdpLoop {
     }
 }
 
-fn about(nic: &Nic, what: &str) -> String {
+fn subject(nic: &InterfaceAddress, what: &str) -> String {
     format!("{what} on {} ({})", nic.name, nic.address)
 }
 
 /// Logs a failure once, until its error changes.
-fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error) {
+fn warn(warned: &mut BTreeMap<String, String>, subject: String, error: &io::Error) {
     /// The maximum number of warnings remembered, which is more than any host should need. It is
     /// reached only if a machine's addresses keep changing, and warnings are then repeated.
     const MAX_WARNINGS: usize = 1024;
     // A new IPv6 address is unusable until duplicate address detection has finished, so this error
     // is expected and logged at info level only.
-    let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
+    let is_tentative = error.kind() == io::ErrorKind::AddrNotAvailable;
     let error = error.to_string();
-    if warned.get(&about) != Some(&error) {
-        let level = if is_new {
+    if warned.get(&subject) != Some(&error) {
+        let level = if is_tentative {
             log::Level::Info
         } else {
             log::Level::Warn
         };
-        log::log!(level, "cannot use {about}: {error}");
+        log::log!(level, "cannot use {subject}: {error}");
         if warned.len() >= MAX_WARNINGS {
             warned.clear();
         }
-        warned.insert(about, error);
+        warned.insert(subject, error);
     }
 }

@@ -22,8 +22,8 @@ use tokio::sync::oneshot;
 use super::connect::{Secured, Securing, dialled};
 use super::core::{Allowance, Effect, Input, LinkCore, Timing};
 use super::end::End;
-use super::gate::{LinkRecords, Place};
-use super::pump::{Closing, InboundFrame, NextRead, Open, Outgoing, WireMessage, pump};
+use super::gate::{LinkRecords, QuotaPermit};
+use super::pump::{Closing, InboundFrame, NextRead, OpenConnections, Outgoing, WireMessage, pump};
 use super::tls::{Admission, Tls};
 use crate::Endpoint;
 
@@ -48,7 +48,7 @@ pub struct Settings {
     /// Maximum number of bytes queued for sending to one peer. A link that exceeds it is closed.
     pub outgoing: usize,
     /// Counts the open connections of these links.
-    pub open: Open,
+    pub open: OpenConnections,
     /// Records of earlier links.
     pub records: LinkRecords,
     /// The log level for a link opening or closing.
@@ -63,7 +63,7 @@ impl Settings {
             timing: Timing::default(),
             limits: Limits::ESTABLISHED,
             outgoing: 16 << 20,
-            open: Open::default(),
+            open: OpenConnections::default(),
             records: LinkRecords::default(),
             level: log::Level::Info,
         }
@@ -169,7 +169,7 @@ pub enum SendMessageError {
     Frame(#[from] EncodeError),
     /// More than [`Settings::outgoing`] bytes are queued for the peer, so the link is closed.
     #[error("the peer is not reading")]
-    Crowded,
+    SendQueueFull,
 }
 
 /// The actor of one connection to one peer.
@@ -185,11 +185,11 @@ pub struct Link<M: WireMessage> {
     secured: Option<(VerifyingKey, Fingerprint, [u8; 32])>,
     /// The allowance of the peer's key at the end of the handshake.
     allowance: Allowance,
-    place: Option<Rc<Place>>,
+    permit: Option<Rc<QuotaPermit>>,
     owner: Recipient<LinkUpdate<M>>,
     is_known_to_owner: bool,
     /// Notified when the link ends, in addition to the owner.
-    pub(super) witness: Option<oneshot::Sender<End>>,
+    pub(super) end_sender: Option<oneshot::Sender<End>>,
     /// The message on its way from the reader through the core to the owner.
     arriving: Option<M>,
     timer: Timer,
@@ -230,7 +230,7 @@ impl<M: WireMessage> Link<M> {
         securing: Securing,
         admission: Admission,
         settings: Rc<Settings>,
-        place: Option<Rc<Place>>,
+        permit: Option<Rc<QuotaPermit>>,
         owner: Recipient<LinkUpdate<M>>,
     ) -> Self {
         Self {
@@ -244,10 +244,10 @@ impl<M: WireMessage> Link<M> {
             securing: Some(securing),
             secured: None,
             allowance: Allowance::OneMessage,
-            place,
+            permit,
             owner,
             is_known_to_owner: matches!(id, LinkId::Dialled(_)),
-            witness: None,
+            end_sender: None,
             arriving: None,
             timer: Timer::default(),
             effects: Vec::new(),
@@ -279,10 +279,10 @@ impl<M: WireMessage> Link<M> {
             held,
         );
         let link = context.address();
-        match self.place.clone() {
+        match self.permit.clone() {
             // A connection that is rejected below stays half-open while it is being closed.
-            Some(place) => actix_rt::spawn(async move {
-                if let Err(end) = place.until_evicted(pump).await {
+            Some(permit) => actix_rt::spawn(async move {
+                if let Err(end) = permit.until_evicted(pump).await {
                     link.do_send(InboundFrame::Broke(end));
                 }
             }),
@@ -294,8 +294,8 @@ impl<M: WireMessage> Link<M> {
             return;
         };
         self.allowance = allowance;
-        if let Some(place) = &self.place
-            && let Err(error) = place.admit_key(peer, allowance)
+        if let Some(permit) = &self.permit
+            && let Err(error) = permit.admit_key(peer, allowance)
         {
             self.refuse(error.to_string(), context);
         } else {
@@ -305,10 +305,10 @@ impl<M: WireMessage> Link<M> {
 
     /// Rejects a link before this end has sent Hello.
     fn refuse(&mut self, reason: String, context: &mut Context<Self>) {
-        let their_version = self.settings.hello.versions;
+        let versions = self.settings.hello.versions;
         let refused = Refused {
             reason: reason.clone(),
-            their_version,
+            versions,
         };
         self.send(&Greeting::Refused(refused));
         self.input(Input::Unsecured(End::RefusedByUs { reason }), context);
@@ -359,7 +359,7 @@ impl<M: WireMessage> Link<M> {
                 | End::ByeByPeer(_)
                 | End::RefusedByUs { .. }
                 | End::RefusedByPeer { .. }
-                | End::Late(_)
+                | End::TimedOut(_)
         );
         self.outgoing.close(if flush_first {
             Closing::Sent
@@ -368,13 +368,13 @@ impl<M: WireMessage> Link<M> {
         });
 
         // Untrusted peers can open any number of connections, so every way in which these can end
-        // is either logged at debug level or rate-limited. Only accepted links have a `place`.
+        // is either logged at debug level or rate-limited. Only accepted links have a `permit`.
         let stranger = self.allowance == Allowance::OneMessage;
-        match &self.place {
-            Some(_) if end == End::Checked => log::debug!("{} ended: {end}", self.shown()),
-            Some(place) if !self.is_known_to_owner || (stranger && !end.is_graceful()) => {
+        match &self.permit {
+            Some(_) if end == End::PortProbe => log::debug!("{} ended: {end}", self.shown()),
+            Some(permit) if !self.is_known_to_owner || (stranger && !end.is_graceful()) => {
                 let peer = self.secured.map(|(_, peer, _)| peer);
-                place
+                permit
                     .gate()
                     .refused(reactor_now(), self.address.clone(), peer, end.clone());
             }
@@ -391,9 +391,9 @@ impl<M: WireMessage> Link<M> {
             }
             _ => log::log!(self.level(), "{} ended: {end}", self.shown()),
         }
-        if let Some(witness) = self.witness.take() {
+        if let Some(end_sender) = self.end_sender.take() {
             // The receiver may have stopped waiting.
-            let _ = witness.send(end.clone());
+            let _ = end_sender.send(end.clone());
         }
         if self.is_known_to_owner {
             self.emit(LinkEvent::Ended(end));
@@ -404,7 +404,7 @@ impl<M: WireMessage> Link<M> {
     /// Accepted links of untrusted keys are logged at debug level only, so that they cannot fill
     /// the log. Links that this end dialled are logged at the usual level.
     fn level(&self) -> log::Level {
-        let stranger = self.allowance == Allowance::OneMessage && self.place.is_some();
+        let stranger = self.allowance == Allowance::OneMessage && self.permit.is_some();
         if stranger {
             log::Level::Debug
         } else {
@@ -602,8 +602,8 @@ impl<M: WireMessage> Handler<SendMessage<M>> for Link<M> {
         self.frame(&Packet::Message(message))?;
         let waiting = self.outgoing.waiting();
         if waiting > self.settings.outgoing {
-            self.input(Input::Broke(End::Crowded(waiting)), context);
-            return Err(SendMessageError::Crowded);
+            self.input(Input::Broke(End::SendQueueFull(waiting)), context);
+            return Err(SendMessageError::SendQueueFull);
         }
         self.input(Input::Sent, context);
         Ok(())

@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
 use super::end::{End, TlsFailure};
-use super::gate::Place;
+use super::gate::QuotaPermit;
 use super::listen::connect_unix;
 use super::tls::Tls;
 use crate::Endpoint;
@@ -54,11 +54,11 @@ impl Secured {
                 .1
                 .export_keying_material([0; 32], EXPORTER, None),
         };
-        let Some([shown, ..]) = stream.get_ref().1.peer_certificates() else {
+        let Some([presented, ..]) = stream.get_ref().1.peer_certificates() else {
             return Err(other_failure("the peer presented no key"));
         };
         Ok(Self {
-            key: key_from_spki(shown).map_err(other_failure)?,
+            key: key_from_spki(presented).map_err(other_failure)?,
             exporter: exporter.map_err(other_failure)?,
             stream: Box::new(stream),
         })
@@ -69,22 +69,27 @@ impl Secured {
 pub type Securing = Pin<Box<dyn Future<Output = Result<Secured, End>>>>;
 
 /// Performs the handshake on an accepted socket, unless the connection is evicted first.
-pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, place: Rc<Place>) -> Securing {
+pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, permit: Rc<QuotaPermit>) -> Securing {
     let config = tls.server.clone();
     Box::pin(async move {
         let handshake = async {
             // The buffer is only for peeking at the first byte; larger reads bypass it.
             let mut socket = BufReader::with_capacity(1, socket);
-            if socket.fill_buf().await.map_err(insecure)?.is_empty() {
-                return Err(End::Checked);
+            if socket
+                .fill_buf()
+                .await
+                .map_err(handshake_failure)?
+                .is_empty()
+            {
+                return Err(End::PortProbe);
             }
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
                 .await
-                .map_err(insecure)?;
-            place.spoke();
-            begun.into_stream(config).await.map_err(insecure)
+                .map_err(handshake_failure)?;
+            permit.spoke();
+            begun.into_stream(config).await.map_err(handshake_failure)
         };
-        Secured::new(place.until_evicted(handshake).await??.into())
+        Secured::new(permit.until_evicted(handshake).await??.into())
     })
 }
 
@@ -97,7 +102,10 @@ pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securi
             _ => End::Unreachable(error.to_string()),
         })?;
         let name = ServerName::IpAddress(to.address().ip().into());
-        let stream = connector.connect(name, socket).await.map_err(insecure)?;
+        let stream = connector
+            .connect(name, socket)
+            .await
+            .map_err(handshake_failure)?;
         let secured = Secured::new(stream.into())?;
         let found = Fingerprint::from_key(&secured.key);
         if let Some(expected) = expected
@@ -132,9 +140,9 @@ pub fn prepared(socket: TcpStream) -> Box<dyn ByteStream> {
 
 /// Converts a handshake error to an [`End`]. Anything other than a TLS error is a network error,
 /// and may be temporary.
-fn insecure(error: io::Error) -> End {
+fn handshake_failure(error: io::Error) -> End {
     if tls_error(&error).is_some() {
-        End::Insecure(describe(&error))
+        End::TlsFailed(describe(&error))
     } else {
         End::Cut(format!("in the TLS handshake: {error}"))
     }
@@ -148,7 +156,7 @@ pub fn broke(error: &io::Error) -> End {
     match tls_error(error) {
         // With TLS 1.3 a client completes the handshake before the server has checked its key, and
         // learns of a rejection only when it reads.
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => End::Insecure(describe(error)),
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => End::TlsFailed(describe(error)),
         _ => End::Cut(describe(error).to_string()),
     }
 }
@@ -158,7 +166,7 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
 }
 
 fn other_failure(why: impl ToString) -> End {
-    End::Insecure(TlsFailure::Other(why.to_string()))
+    End::TlsFailed(TlsFailure::Other(why.to_string()))
 }
 
 fn describe(error: &io::Error) -> TlsFailure {

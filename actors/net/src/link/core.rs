@@ -143,7 +143,7 @@ struct Up {
     /// When something was last received from the peer.
     heard: Instant,
     /// When we last sent something.
-    spoke: Instant,
+    last_sent: Instant,
     suspected: bool,
     /// Whether a message is on its way to the owner.
     delivering: bool,
@@ -185,7 +185,7 @@ impl LinkCore {
                 };
                 let silent = (!up.delivering).then_some(up.heard + silence);
                 let stranger = up.stranger.map(|(until, _)| until);
-                [Some(up.spoke + self.timing.heartbeat), silent, stranger]
+                [Some(up.last_sent + self.timing.heartbeat), silent, stranger]
                     .into_iter()
                     .flatten()
                     .min()
@@ -234,7 +234,7 @@ impl LinkCore {
             Input::Unsecured(end) | Input::Broke(end) => self.end(end, effects),
             // A rejection cannot be sent before the handshake.
             Input::Close(reason) => self.end(End::Closed(reason), effects),
-            _ if now >= until => self.end(End::Late(Stage::Handshake), effects),
+            _ if now >= until => self.end(End::TimedOut(Stage::Handshake), effects),
             _ => {}
         }
     }
@@ -248,15 +248,12 @@ impl LinkCore {
         effects: &mut Vec<Effect>,
     ) {
         match input {
-            Input::Hello(hello) => self.meet(now, hello, allowance, effects),
-            Input::Refused(Refused {
-                reason,
-                their_version,
-            }) => {
+            Input::Hello(hello) => self.negotiate(now, hello, allowance, effects),
+            Input::Refused(Refused { reason, versions }) => {
                 self.end(
                     End::RefusedByPeer {
                         reason: untrusted_text(reason, SHORT),
-                        their_version,
+                        versions,
                     },
                     effects,
                 );
@@ -275,13 +272,13 @@ impl LinkCore {
             | Input::Allow { .. }
             | Input::Secured(_) => {
                 if now >= until {
-                    self.end(End::Late(Stage::Hello), effects);
+                    self.end(End::TimedOut(Stage::Hello), effects);
                 }
             }
         }
     }
 
-    fn meet(
+    fn negotiate(
         &mut self,
         now: Instant,
         hello: Hello,
@@ -303,7 +300,7 @@ impl LinkCore {
             );
             effects.push(Effect::SendRefused(Refused {
                 reason: reason_sent,
-                their_version: self.versions,
+                versions: self.versions,
             }));
             self.end(End::RefusedByUs { reason }, effects);
             return;
@@ -312,7 +309,7 @@ impl LinkCore {
             (allowance == Allowance::OneMessage).then_some((now + self.timing.stranger, 1));
         self.state = LinkState::Up(Up {
             heard: now,
-            spoke: now,
+            last_sent: now,
             suspected: false,
             delivering: false,
             stranger,
@@ -356,7 +353,7 @@ impl LinkCore {
                 self.end(End::ByeByPeer(reason.sanitized(SHORT)), effects);
                 return;
             }
-            Input::Sent => up.spoke = now,
+            Input::Sent => up.last_sent = now,
             Input::Allow { messages, time } => {
                 up.stranger = up.stranger.map(|_| (now + time, messages));
             }
@@ -394,8 +391,8 @@ impl LinkCore {
                 return;
             }
         }
-        if now >= up.spoke + self.timing.heartbeat {
-            up.spoke = now;
+        if now >= up.last_sent + self.timing.heartbeat {
+            up.last_sent = now;
             effects.push(Effect::SendHeartbeat);
         }
         self.state = LinkState::Up(up);
@@ -505,7 +502,7 @@ mod tests {
         assert_eq!(life.at(4.9, Input::Time), []);
         assert_eq!(
             life.at(5.0, Input::Time),
-            ended(End::Late(Stage::Handshake))
+            ended(End::TimedOut(Stage::Handshake))
         );
         assert_eq!(life.due(), None);
 
@@ -520,7 +517,7 @@ mod tests {
         let effects = life.at(9.0, Input::Progress);
         assert_eq!(
             effects.last(),
-            Some(&Effect::Ended(End::Late(Stage::Hello)))
+            Some(&Effect::Ended(End::TimedOut(Stage::Hello)))
         );
     }
 
@@ -529,7 +526,7 @@ mod tests {
     #[test]
     fn no_refusal_follows_a_hello_that_the_peer_can_accept() {
         for (input, end) in [
-            (Input::Time, End::Late(Stage::Hello)),
+            (Input::Time, End::TimedOut(Stage::Hello)),
             (Input::Close("done".into()), End::Closed("done".into())),
         ] {
             let mut life = Life::new();
@@ -546,7 +543,7 @@ mod tests {
         let [Effect::SendRefused(told), Effect::Ended(end)] = &effects[..] else {
             panic!("{effects:?}")
         };
-        assert_eq!(told.their_version, OURS);
+        assert_eq!(told.versions, OURS);
         assert!(
             told.reason.contains("2 to 3 here, 4 to 7 there"),
             "{told:?}"
@@ -563,7 +560,7 @@ mod tests {
         life.at(0.0, Input::Secured(Allowance::Full));
         let refused = Refused {
             reason: "go\naway".into(),
-            their_version: Versions {
+            versions: Versions {
                 oldest: 9,
                 newest: 9,
             },
@@ -697,7 +694,7 @@ mod tests {
             1 => Just(Input::Unsecured(End::Unreachable("no".into()))),
             1 => versions().prop_map(|(oldest, newest)| Input::Hello(hello(oldest, newest))),
             1 => versions().prop_map(|(oldest, newest)| {
-                Input::Refused(Refused { reason: "no".into(), their_version: Versions { oldest, newest } })
+                Input::Refused(Refused { reason: "no".into(), versions: Versions { oldest, newest } })
             }),
             4 => Just(Input::Progress),
             8 => Just(Input::Heartbeat),

@@ -42,11 +42,11 @@ pub enum End {
     PortClosed,
     /// An accepted connection was closed before it sent anything, as happens with a port check.
     #[error("closed before anything was sent")]
-    Checked,
+    PortProbe,
     /// The TLS handshake failed, for example because of an unknown key or another program at that
     /// port.
     #[error("TLS handshake failed: {0}")]
-    Insecure(TlsFailure),
+    TlsFailed(TlsFailure),
     /// The peer presented a different key from the one that was dialled.
     #[error("key {found} answered, expected {expected}")]
     OtherKey {
@@ -57,7 +57,7 @@ pub enum End {
     },
     /// This stage did not complete in time.
     #[error("no {0} in time")]
-    Late(Stage),
+    TimedOut(Stage),
     /// This end rejected the link.
     #[error("refused: {reason}")]
     RefusedByUs {
@@ -65,12 +65,12 @@ pub enum End {
         reason: String,
     },
     /// The peer rejected the link.
-    #[error("refused by the peer (protocol version {their_version}): {reason}")]
+    #[error("refused by the peer (protocol version {versions}): {reason}")]
     RefusedByPeer {
         /// The reason that the peer gave.
         reason: String,
         /// The protocol versions that the peer supports.
-        their_version: Versions,
+        versions: Versions,
     },
     /// This end closed the link gracefully.
     #[error("closed: {0}")]
@@ -86,7 +86,7 @@ pub enum End {
     Silent(Duration),
     /// The peer is not reading, and this many bytes are queued for it.
     #[error("the peer is not reading: {0} bytes are queued")]
-    Crowded(usize),
+    SendQueueFull(usize),
     /// The peer violated the protocol.
     #[error("the peer violated the protocol: {0}")]
     Violated(String),
@@ -97,7 +97,7 @@ impl End {
     pub fn is_unknown_key(&self) -> bool {
         matches!(
             self,
-            Self::Insecure(TlsFailure::OurKeyUnknown | TlsFailure::TheirKeyUnknown)
+            Self::TlsFailed(TlsFailure::OurKeyUnknown | TlsFailure::TheirKeyUnknown)
         )
     }
 
@@ -106,7 +106,7 @@ impl End {
     pub fn is_no_answer(&self) -> bool {
         matches!(
             self,
-            Self::Unreachable(_) | Self::PortClosed | Self::Late(Stage::Handshake)
+            Self::Unreachable(_) | Self::PortClosed | Self::TimedOut(Stage::Handshake)
         )
     }
 

@@ -90,25 +90,25 @@ pub struct Occupancy {
 /// The admission control of one listener.
 pub struct Gate {
     quotas: Quotas,
-    inside: RefCell<GateCounts>,
+    state: RefCell<GateState>,
 }
 
 #[derive(Default)]
-struct GateCounts {
+struct GateState {
     /// The half-open connections, each with the signal that evicts it.
-    half_open: HalfOpen<Rc<Notify>>,
+    half_open: EvictionTable<Rc<Notify>>,
     keys: BTreeMap<Fingerprint, usize>,
     keyed: usize,
     /// Links with untrusted keys. Keys cost nothing to generate, so these links are evicted by the
     /// same rules as half-open connections.
-    strangers: HalfOpen<Rc<Notify>>,
+    strangers: EvictionTable<Rc<Notify>>,
     refused: u64,
     refusals: VecDeque<RefusedConnection>,
     log: LogRateLimit<IpAddr>,
 }
 
 /// One connection's share of the quotas, released when dropped.
-pub struct Place {
+pub struct QuotaPermit {
     gate: Rc<Gate>,
     arrival: Arrival,
     familiar: bool,
@@ -121,14 +121,14 @@ impl Gate {
     pub fn new(quotas: Quotas) -> Rc<Self> {
         Rc::new(Self {
             quotas,
-            inside: RefCell::default(),
+            state: RefCell::default(),
         })
     }
 
     /// Admits a connection to the handshake, evicting another one if the quota is full. Its address
     /// is `familiar` if a trusted key was recently linked from there.
-    pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> Place {
-        let half_open = &mut self.inside.borrow_mut().half_open;
+    pub fn enter(self: &Rc<Self>, arrival: Arrival, familiar: bool) -> QuotaPermit {
+        let half_open = &mut self.state.borrow_mut().half_open;
         if half_open.count() >= self.quotas.half_open
             && let Some(evicted) = half_open.evict()
         {
@@ -136,7 +136,7 @@ impl Gate {
         }
         let evicted = Rc::default();
         half_open.insert(arrival, familiar, Rc::clone(&evicted));
-        Place {
+        QuotaPermit {
             gate: Rc::clone(self),
             arrival,
             familiar,
@@ -147,44 +147,44 @@ impl Gate {
 
     /// Records a rejected connection, and logs it subject to a rate limit.
     pub fn refused(&self, now: Instant, address: Endpoint, peer: Option<Fingerprint>, end: End) {
-        let mut inside = self.inside.borrow_mut();
-        inside.refused += 1;
-        if let Some(suppressed) = inside.log.pass(now, source(&address)) {
+        let mut state = self.state.borrow_mut();
+        state.refused += 1;
+        if let Some(suppressed) = state.log.pass(now, source(&address)) {
             let key = peer
                 .map(|peer| format!(" (key {peer})"))
                 .unwrap_or_default();
             log::warn!("rejected a connection from {address}{key}: {end}{suppressed}");
         }
-        inside.refusals.push_back(RefusedConnection {
+        state.refusals.push_back(RefusedConnection {
             time: flotilla_os::unix_seconds(),
             address,
             peer,
             end,
         });
-        if inside.refusals.len() > MAX_REFUSALS {
-            inside.refusals.pop_front();
+        if state.refusals.len() > MAX_REFUSALS {
+            state.refusals.pop_front();
         }
     }
 
     /// Returns the latest rejections, oldest first; at most 32.
     pub fn refusals(&self) -> Vec<RefusedConnection> {
-        self.inside.borrow().refusals.iter().cloned().collect()
+        self.state.borrow().refusals.iter().cloned().collect()
     }
 
     /// Returns the current connection counts, and the number of rejections.
     pub fn occupancy(&self) -> Occupancy {
-        let inside = self.inside.borrow();
-        let half_open = inside.half_open.count();
+        let state = self.state.borrow();
+        let half_open = state.half_open.count();
         Occupancy {
             half_open,
-            keyed: inside.keyed,
-            refused: inside.refused,
+            keyed: state.keyed,
+            refused: state.refused,
         }
     }
 }
 
-impl Place {
-    /// Returns the gate that the place belongs to.
+impl QuotaPermit {
+    /// Returns the gate that the permit belongs to.
     pub fn gate(&self) -> &Gate {
         &self.gate
     }
@@ -195,11 +195,11 @@ impl Place {
     /// Fails if a quota is exhausted.
     pub fn admit_key(&self, key: Fingerprint, allowance: Allowance) -> Result<(), QuotaError> {
         let quotas = self.gate.quotas;
-        let mut inside = self.gate.inside.borrow_mut();
-        if inside.keyed >= quotas.links {
+        let mut state = self.gate.state.borrow_mut();
+        if state.keyed >= quotas.links {
             return Err(QuotaError::Links(quotas.links));
         }
-        let of_key = inside.keys.get(&key).copied().unwrap_or(0);
+        let of_key = state.keys.get(&key).copied().unwrap_or(0);
         match allowance {
             Allowance::Full if of_key >= quotas.per_key => return Err(QuotaError::PerKey(of_key)),
             Allowance::OneMessage if of_key > 0 => return Err(QuotaError::PerStranger),
@@ -207,29 +207,29 @@ impl Place {
             _ => {}
         }
         // The connection may have been evicted just as its handshake finished.
-        inside
+        state
             .half_open
             .remove(self.arrival)
             .ok_or(QuotaError::HalfOpen)?;
-        inside.keyed += 1;
+        state.keyed += 1;
         if allowance == Allowance::OneMessage {
-            if inside.strangers.count() >= quotas.strangers
-                && let Some(evicted) = inside.strangers.evict()
+            if state.strangers.count() >= quotas.strangers
+                && let Some(evicted) = state.strangers.evict()
             {
                 evicted.notify_one();
             }
-            inside
+            state
                 .strangers
                 .insert(self.arrival, self.familiar, Rc::clone(&self.evicted));
         }
-        *inside.keys.entry(key).or_default() += 1;
+        *state.keys.entry(key).or_default() += 1;
         self.key.set(Some(key));
         Ok(())
     }
 
     /// Records that the connection has sent its first handshake message.
     pub fn spoke(&self) {
-        self.gate.inside.borrow_mut().half_open.spoke(self.arrival);
+        self.gate.state.borrow_mut().half_open.spoke(self.arrival);
     }
 
     /// Runs `work`, which holds the connection, and drops it as soon as the connection is evicted.
@@ -248,17 +248,17 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for QuotaPermit {
     fn drop(&mut self) {
-        let mut inside = self.gate.inside.borrow_mut();
-        inside.half_open.remove(self.arrival);
+        let mut state = self.gate.state.borrow_mut();
+        state.half_open.remove(self.arrival);
         if let Some(key) = self.key.get() {
-            inside.keyed -= 1;
-            inside.strangers.remove(self.arrival);
-            if let Some(count) = inside.keys.remove(&key)
+            state.keyed -= 1;
+            state.strangers.remove(self.arrival);
+            if let Some(count) = state.keys.remove(&key)
                 && count > 1
             {
-                inside.keys.insert(key, count - 1);
+                state.keys.insert(key, count - 1);
             }
         }
     }
@@ -285,7 +285,7 @@ pub struct Arrival {
 
 /// Connections that have not proved a trusted key, each with a `T`.
 #[derive(Default)]
-pub struct HalfOpen<T> {
+pub struct EvictionTable<T> {
     addresses: BTreeMap<IpAddr, AddressEntry<T>>,
 }
 
@@ -301,7 +301,7 @@ struct Unfinished<T> {
     value: T,
 }
 
-impl<T: Default> HalfOpen<T> {
+impl<T: Default> EvictionTable<T> {
     /// Returns the number of connections.
     pub fn count(&self) -> usize {
         self.addresses
@@ -366,8 +366,11 @@ impl<T: Default> HalfOpen<T> {
 
     /// Returns the busiest address in the busiest network. Ties go to the address with the oldest
     /// connection.
-    fn busiest(&self, counts: impl Fn(&AddressEntry<T>) -> bool) -> Option<IpAddr> {
-        let counted = self.addresses.iter().filter(|(_, address)| counts(address));
+    fn busiest(&self, is_candidate: impl Fn(&AddressEntry<T>) -> bool) -> Option<IpAddr> {
+        let counted = self
+            .addresses
+            .iter()
+            .filter(|(_, address)| is_candidate(address));
         let weights: Vec<_> = counted
             .map(|(ip, entry)| {
                 (
@@ -471,7 +474,7 @@ impl LinkRecords {
 mod tests {
     use super::*;
 
-    fn slots(gate: &Rc<Gate>) -> impl FnMut() -> Place {
+    fn slots(gate: &Rc<Gate>) -> impl FnMut() -> QuotaPermit {
         let mut number = 0;
         move || {
             number += 1;
@@ -492,21 +495,21 @@ mod tests {
             strangers: 0,
             ..Quotas::default()
         });
-        let mut place = slots(&gate);
-        let friend = place();
+        let mut permit = slots(&gate);
+        let friend = permit();
         assert_eq!(
             friend.admit_key(Fingerprint([1; 32]), Allowance::Full),
             Ok(())
         );
-        let refused = place();
+        let refused = permit();
         assert!(
             refused
                 .admit_key(Fingerprint([2; 32]), Allowance::OneMessage)
                 .is_err()
         );
-        let new = place();
-        for (place, stays) in [(friend, true), (refused, false), (new, true)] {
-            assert_eq!(place.until_evicted(async {}).await.is_ok(), stays);
+        let new = permit();
+        for (permit, stays) in [(friend, true), (refused, false), (new, true)] {
+            assert_eq!(permit.until_evicted(async {}).await.is_ok(), stays);
         }
     }
 
@@ -518,7 +521,7 @@ mod tests {
         });
         let mut slots = Vec::new();
         for (number, host) in (0..).zip([1, 2, 2, 2, 3]) {
-            let place = gate.enter(
+            let permit = gate.enter(
                 Arrival {
                     from: [10, 0, 0, host].into(),
                     number: u64::from(number),
@@ -526,13 +529,13 @@ mod tests {
                 false,
             );
             assert_eq!(
-                place.admit_key(Fingerprint([number; 32]), Allowance::OneMessage),
+                permit.admit_key(Fingerprint([number; 32]), Allowance::OneMessage),
                 Ok(())
             );
-            slots.push(place);
+            slots.push(permit);
         }
-        for (place, stays) in slots.iter().zip([true, false, false, true, true]) {
-            assert_eq!(place.until_evicted(async {}).await.is_ok(), stays);
+        for (permit, stays) in slots.iter().zip([true, false, false, true, true]) {
+            assert_eq!(permit.until_evicted(async {}).await.is_ok(), stays);
         }
     }
 
@@ -544,13 +547,13 @@ mod tests {
             strangers: 1,
             ..Quotas::default()
         });
-        let mut place = slots(&gate);
+        let mut permit = slots(&gate);
         let friend = Fingerprint([1; 32]);
         let stranger = Fingerprint([2; 32]);
-        let one = place();
-        let two = place();
-        let three = place();
-        let four = place();
+        let one = permit();
+        let two = permit();
+        let three = permit();
+        let four = permit();
         assert_eq!(one.admit_key(friend, Allowance::Full), Ok(()));
         assert_eq!(two.admit_key(friend, Allowance::Full), Ok(()));
         assert!(three.admit_key(friend, Allowance::Full).is_err());
@@ -565,17 +568,17 @@ mod tests {
             "they crowd out nobody"
         );
         assert!(
-            place()
+            permit()
                 .admit_key(Fingerprint([5; 32]), Allowance::Full)
                 .is_err(),
             "all places are taken"
         );
         drop(one);
-        assert_eq!(place().admit_key(friend, Allowance::Full), Ok(()));
+        assert_eq!(permit().admit_key(friend, Allowance::Full), Ok(()));
         drop((two, three, four));
         assert_eq!(gate.occupancy(), Occupancy::default());
-        let inside = gate.inside.borrow();
-        assert!(inside.keys.is_empty() && inside.strangers.count() == 0);
+        let state = gate.state.borrow();
+        assert!(state.keys.is_empty() && state.strangers.count() == 0);
     }
 
     #[test]
@@ -586,7 +589,7 @@ mod tests {
                 Instant::now(),
                 Endpoint::Tcp(([10, 0, 0, 1], port).into()),
                 None,
-                End::Crowded(1),
+                End::SendQueueFull(1),
             );
         }
         let refusals = gate.refusals();
@@ -604,7 +607,7 @@ mod tests {
     /// Returns the order in which connections from these addresses give way. `f` marks one as
     /// familiar, `s` as having spoken.
     fn order(connections: &[&str]) -> Vec<u64> {
-        let mut table = HalfOpen::default();
+        let mut table = EvictionTable::default();
         for (number, text) in (0..).zip(connections) {
             let (from, marks) = text.split_once(' ').unwrap_or((text, ""));
             let arrival = Arrival {

@@ -125,7 +125,7 @@ impl SecureListener {
         tokio::task::yield_now().await;
         let (from, socket) = self.listener.next().await?;
         self.arrivals.set(self.arrivals.get() + 1);
-        let place = self.gate.enter(
+        let permit = self.gate.enter(
             Arrival {
                 from: from.address().ip(),
                 number: self.arrivals.get(),
@@ -134,7 +134,11 @@ impl SecureListener {
         );
         Ok((
             from,
-            accepted(socket.map_err(io::Error::other)?, &self.tls, Rc::new(place)),
+            accepted(
+                socket.map_err(io::Error::other)?,
+                &self.tls,
+                Rc::new(permit),
+            ),
         ))
     }
 }
@@ -218,12 +222,12 @@ async fn accept<M: WireMessage>(
             number: settings.records.next_number(),
         };
         let is_trusted = |key| tls.admission.allowance(key) == Some(Allowance::Full);
-        let place = Rc::new(gate.enter(
+        let permit = Rc::new(gate.enter(
             arrival,
             settings.records.is_familiar(arrival.from, is_trusted),
         ));
         let id = LinkId::Accepted(arrival.number);
-        let securing = accepted(socket, &tls, Rc::clone(&place));
+        let securing = accepted(socket, &tls, Rc::clone(&permit));
         let settings = Rc::clone(&settings);
         let admission = tls.admission.clone();
         Link::new(
@@ -232,7 +236,7 @@ async fn accept<M: WireMessage>(
             securing,
             admission,
             settings,
-            Some(place),
+            Some(permit),
             owner.clone(),
         )
         .start();

@@ -44,6 +44,6 @@ pub use gate::{Occupancy, Quotas, RefusedConnection};
 pub use listen::PrivateSocket;
 pub use listen::{Listening, SecureListener, listen};
 pub use plain::{Duplex, Reception, WORKER, begin, dismiss_worker, find_line, greet};
-pub use pump::Open;
+pub use pump::OpenConnections;
 pub use pump::WireMessage;
 pub use tls::{Admission, Tls, TlsError};

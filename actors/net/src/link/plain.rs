@@ -58,9 +58,9 @@ impl<M: WireMessage> Link<M> {
         settings: Rc<Settings>,
         owner: Recipient<LinkUpdate<M>>,
     ) -> Option<End> {
-        let (witness, end) = oneshot::channel();
+        let (end_sender, end) = oneshot::channel();
         let mut link = Self::plain(id, stream, settings, owner);
-        link.witness = Some(witness);
+        link.end_sender = Some(end_sender);
         link.start();
         end.await.ok()
     }
@@ -79,10 +79,10 @@ impl<M: WireMessage> Link<M> {
         };
         let admission = Admission::TrustedKeys(TrustedKeys::from_iter([anybody.fingerprint()]));
         let securing = Box::pin(async { Ok(secured) });
-        let place = Endpoint::Unix("a pipe".into());
+        let endpoint = Endpoint::Unix("a pipe".into());
         Self::new(
             LinkId::Dialled(id),
-            place,
+            endpoint,
             securing,
             admission,
             settings,
@@ -101,13 +101,16 @@ pub enum Reception {
     Leave(String),
 }
 
-/// Sends the worker's greeting, with `words` appended, and waits for the runner's answer.
+/// Sends the worker's greeting, with `details` appended, and waits for the runner's answer.
 ///
 /// # Errors
 /// Fails if the stream closes or fails.
-pub async fn greet(stream: &mut (impl ByteStream + ?Sized), words: &str) -> io::Result<Reception> {
+pub async fn greet(
+    stream: &mut (impl ByteStream + ?Sized),
+    details: &str,
+) -> io::Result<Reception> {
     stream
-        .write_all(format!("\n{WORKER} {words}\n").as_bytes())
+        .write_all(format!("\n{WORKER} {details}\n").as_bytes())
         .await?;
     stream.flush().await?;
     match stream.read_u8().await? {

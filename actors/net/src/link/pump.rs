@@ -126,7 +126,7 @@ async fn read<M: WireMessage>(
         };
         let frame = match frame {
             Ok(Some(frame)) => frame,
-            Ok(None) => match more(reader, &mut buffer).await {
+            Ok(None) => match read_more(reader, &mut buffer).await {
                 Ok(0) => InboundFrame::Broke(End::Cut(CLOSED_UNEXPECTEDLY.into())),
                 Ok(_) => InboundFrame::Progress,
                 Err(error) => InboundFrame::Broke(broke(&error)),
@@ -148,7 +148,10 @@ async fn read<M: WireMessage>(
 
 /// Reads the available bytes into the buffer. The buffer grows only with the data received, never
 /// by a frame's claimed length.
-async fn more(reader: &mut (impl AsyncRead + Unpin), buffer: &mut BytesMut) -> io::Result<usize> {
+async fn read_more(
+    reader: &mut (impl AsyncRead + Unpin),
+    buffer: &mut BytesMut,
+) -> io::Result<usize> {
     if buffer.is_empty() && buffer.capacity() > MAX_IDLE_BUFFER_BYTES {
         *buffer = BytesMut::new();
     }
@@ -266,9 +269,9 @@ impl Outgoing {
 /// Counts open connections, so that a program can wait for their last frames to be sent before it
 /// exits. Clones share the count.
 #[derive(Clone, Debug, Default)]
-pub struct Open(watch::Sender<()>);
+pub struct OpenConnections(watch::Sender<()>);
 
-impl Open {
+impl OpenConnections {
     /// Counts one more connection, until the result is dropped.
     pub fn enter(&self) -> impl Sized + use<> {
         // The channel carries nothing. It counts its receivers, and can wait until none is left.

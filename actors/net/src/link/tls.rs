@@ -135,13 +135,13 @@ struct KeyVerifier {
 impl KeyVerifier {
     fn verify(
         &self,
-        shown: &CertificateDer<'_>,
+        presented: &CertificateDer<'_>,
         others: &[CertificateDer<'_>],
     ) -> Result<(), Error> {
         if !others.is_empty() {
             return Err(CertificateError::BadEncoding.into());
         }
-        let key = key_from_spki(shown).map_err(|_| CertificateError::BadEncoding)?;
+        let key = key_from_spki(presented).map_err(|_| CertificateError::BadEncoding)?;
         match self.admission.allowance(Fingerprint::from_key(&key)) {
             Some(_) => Ok(()),
             None => Err(CertificateError::UnknownIssuer.into()),

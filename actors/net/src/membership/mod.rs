@@ -35,7 +35,7 @@ pub use table::{Contact, Peer};
 
 /// With more proven peers than this, multicast and broadcast announcements get no reply: the peers'
 /// regular announcements are frequent enough, and replies from all of them would cause a storm.
-const MAX_TO_REPLY: usize = 20;
+const MAX_PEERS_FOR_REPLIES: usize = 20;
 /// Maximum number of pending replies. More requests than this indicate an attack or a storm.
 const MAX_REPLIES: usize = 64;
 /// Minimum time between two replies to one key.
@@ -151,7 +151,7 @@ pub enum GoneReason {
     /// Three of the peer's announcements did not arrive.
     Silent,
     /// The table was full, and this unproven peer was evicted because it had been silent longest.
-    Crowded,
+    Evicted,
 }
 
 /// An action that the core requests.
@@ -346,7 +346,7 @@ impl MembershipCore {
         let fingerprint = datagram.fingerprint;
         let updated = self.table.change(fingerprint, |entry| {
             if mode == DeliveryMode::Group {
-                entry.by_group = Some(now);
+                entry.last_multicast = Some(now);
             }
             let is_new = entry.heard_also_from(from, now);
             is_new.then(|| entry.peer(fingerprint))
@@ -377,13 +377,14 @@ impl MembershipCore {
             entry.presence = presence;
             entry.last_heard = now;
             if mode == DeliveryMode::Group {
-                entry.by_group = Some(now);
+                entry.last_multicast = Some(now);
             }
 
             // Only a peer that has this machine in its configuration announces itself by unicast.
-            let distant = mode == DeliveryMode::Direct && datagram.kind == DatagramKind::Announce;
-            let newly_distant = distant && !entry.distant;
-            entry.distant |= distant;
+            let uses_unicast =
+                mode == DeliveryMode::Direct && datagram.kind == DatagramKind::Announce;
+            let newly_unicast = uses_unicast && !entry.uses_unicast;
+            entry.uses_unicast |= uses_unicast;
             let ports = |p: &Presence| (p.work_port, p.status_port);
             let moved = entry.heard_from(from, now) || ports(&presence) != ports(&before);
             // These fields change all the time, so ignore them when looking for changes.
@@ -404,7 +405,7 @@ impl MembershipCore {
             if dial {
                 entry.queue_for_dial(self.last_ticket);
             }
-            let updated = arrived || moved || newly_distant || as_before != before;
+            let updated = arrived || moved || newly_unicast || as_before != before;
             (arrived, updated.then(|| entry.peer(fingerprint)))
         });
         let Some((arrived, updated)) = outcome else {
@@ -428,7 +429,7 @@ impl MembershipCore {
     /// Schedules a reply, unless there was one recently.
     fn reply(&mut self, now: Instant, fingerprint: Fingerprint, reply: PlannedReply) {
         let direct = reply.direct;
-        let suppressed = !direct && self.table.count_proven() > MAX_TO_REPLY;
+        let suppressed = !direct && self.table.count_proven() > MAX_PEERS_FOR_REPLIES;
         if suppressed || self.next_announce.is_none() || self.replies.len() >= MAX_REPLIES {
             return;
         }
@@ -442,9 +443,11 @@ impl MembershipCore {
         );
         let due = now + delay;
         let planned = self.table.change(fingerprint, |entry| {
-            let pause_is_over = entry.replied.is_none_or(|last| last + REPLY_PAUSE <= now);
+            let pause_is_over = entry
+                .last_reply
+                .is_none_or(|last| last + REPLY_PAUSE <= now);
             if pause_is_over {
-                entry.replied = Some(due);
+                entry.last_reply = Some(due);
             }
             pause_is_over
         });
@@ -469,7 +472,7 @@ impl MembershipCore {
         {
             effects.push(Effect::Gone {
                 fingerprint,
-                why: GoneReason::Crowded,
+                why: GoneReason::Evicted,
             });
         }
         true
@@ -481,7 +484,7 @@ impl MembershipCore {
                 self.table.change(fingerprint, |entry| {
                     entry.contact = Contact::Linked;
                     entry.proven = true;
-                    entry.dials = 0;
+                    entry.failed_dials = 0;
                 });
             }
             LinkFeedback::DialFailed {
@@ -510,7 +513,7 @@ impl MembershipCore {
                     );
                     if entry.gone.is_none() && idle {
                         entry.queue_for_dial(self.last_ticket);
-                        entry.dials = 0;
+                        entry.failed_dials = 0;
                     }
                 });
             }
@@ -527,12 +530,12 @@ impl MembershipCore {
             let wait = if hopeless {
                 MAX_RETRY
             } else {
-                retry_delay(entry.dials)
+                retry_delay(entry.failed_dials)
             };
             log::debug!("redialling {fingerprint} within {} s", wait.as_secs());
-            entry.dials += 1;
+            entry.failed_dials += 1;
             entry.contact = Contact::Failed {
-                attempts: entry.dials,
+                attempts: entry.failed_dials,
                 retry: now + shortened(wait, random),
             };
         });
@@ -573,7 +576,7 @@ impl MembershipCore {
             && first.key().0 <= now
         {
             let PlannedReply { to, direct } = first.remove();
-            if direct || self.table.count_proven() <= MAX_TO_REPLY {
+            if direct || self.table.count_proven() <= MAX_PEERS_FOR_REPLIES {
                 effects.push(Effect::Send {
                     to: Destination::One(to),
                     kind: DatagramKind::Reply,

@@ -25,18 +25,18 @@ pub(super) struct Entry {
     addresses: Vec<(SocketAddr, Instant)>,
     pub(super) last_heard: Instant,
     /// When the last datagram arrived through the multicast group.
-    pub(super) by_group: Option<Instant>,
+    pub(super) last_multicast: Option<Instant>,
     pub(super) contact: Contact,
-    pub(super) distant: bool,
+    pub(super) uses_unicast: bool,
     /// Whether the peer has been linked or spare since it appeared, which proves that it is not a
     /// made-up identity.
     pub(super) proven: bool,
     /// When the peer left or fell silent.
     pub(super) gone: Option<Instant>,
     /// When the last reply to the peer was or will be sent.
-    pub(super) replied: Option<Instant>,
+    pub(super) last_reply: Option<Instant>,
     /// The number of dials that failed in a row.
-    pub(super) dials: u32,
+    pub(super) failed_dials: u32,
     /// The peer's position in the dial queue.
     pub(super) ticket: u64,
 }
@@ -48,13 +48,13 @@ impl Entry {
             presence,
             addresses: Vec::new(),
             last_heard: now,
-            by_group: None,
+            last_multicast: None,
             contact: Contact::None,
-            distant: false,
+            uses_unicast: false,
             proven: false,
             gone: None,
-            replied: None,
-            dials: 0,
+            last_reply: None,
+            failed_dials: 0,
             ticket: 0,
         }
     }
@@ -113,7 +113,7 @@ impl Entry {
 
     /// Whether no recent datagram of the peer came through the multicast group.
     pub(super) fn missed_by_group(&self, now: Instant) -> bool {
-        self.by_group
+        self.last_multicast
             .is_none_or(|heard| heard + self.max_silence() <= now)
     }
 
@@ -164,7 +164,7 @@ impl Entry {
             addresses,
             last_heard: self.last_heard,
             contact: self.contact,
-            distant: self.distant,
+            uses_unicast: self.uses_unicast,
         }
     }
 }
@@ -324,7 +324,7 @@ pub struct Peer {
     pub contact: Contact,
     /// Whether the peer announces itself to this machine by unicast, in which case other peers may
     /// not see it.
-    pub distant: bool,
+    pub uses_unicast: bool,
 }
 
 impl Peer {

@@ -651,7 +651,7 @@ fn a_flood_of_identities_is_bounded_and_leaves_proven_peers_alone() {
                 Effect::Dial(_) => dialled += 1,
                 Effect::Gone {
                     fingerprint,
-                    why: GoneReason::Crowded,
+                    why: GoneReason::Evicted,
                 } => crowded.push(fingerprint),
                 _ => {}
             }

@@ -63,7 +63,7 @@ impl Policy {
 
 /// What is known about an unlinked peer from sources other than its statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IndirectState {
+pub struct UnlinkedPeer {
     /// The key of the peer.
     pub key: Fingerprint,
     /// The statement serial that the peer has announced.
@@ -252,12 +252,12 @@ impl TrustCore {
 
     /// Returns the key with this fingerprint, if it is this machine's own, approved here, or the
     /// issuer of a kept statement.
-    pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        if *name == self.own_fingerprint {
+    pub fn key(&self, fingerprint: &Fingerprint) -> Option<VerifyingKey> {
+        if *fingerprint == self.own_fingerprint {
             return Some(self.own);
         }
-        let approved = self.approvals.get(name).copied();
-        approved.or_else(|| Some(self.latest_statement(name)?.content().issuer))
+        let approved = self.approvals.get(fingerprint).copied();
+        approved.or_else(|| Some(self.latest_statement(fingerprint)?.content().issuer))
     }
 
     /// Returns the latest statement from this issuer, which may be untrusted.
@@ -297,7 +297,7 @@ impl TrustCore {
             .issued
             .iter()
             .map(|issued| issued.issued.saturating_add(RENEWAL));
-        let turns = self
+        let transitions = self
             .statements
             .values()
             .chain(self.strangers.values())
@@ -309,30 +309,34 @@ impl TrustCore {
                     forgettable_at(statement),
                 ]
             });
-        renewal.chain(turns).filter(|turn| *turn > now).min()
+        renewal
+            .chain(transitions)
+            .filter(|transition| *transition > now)
+            .min()
     }
 
     fn approve(&mut self, key: VerifyingKey, effects: &mut Vec<Effect>) -> Result<(), Refusal> {
-        let name = Fingerprint::from_key(&key);
-        if name == self.own_fingerprint {
-            return Err(Refusal::OwnKey(name));
+        let fingerprint = Fingerprint::from_key(&key);
+        if fingerprint == self.own_fingerprint {
+            return Err(Refusal::OwnKey(fingerprint));
         }
         if key.is_weak() {
-            return Err(Refusal::WeakKey(name));
+            return Err(Refusal::WeakKey(fingerprint));
         }
-        if !self.approvals.contains_key(&name) {
+        if !self.approvals.contains_key(&fingerprint) {
             if self.approvals.len() >= MAX_APPROVALS {
                 return Err(Refusal::TooManyApprovals);
             }
-            self.approvals.insert(name, key);
+            self.approvals.insert(fingerprint, key);
             self.settled = None;
             effects.push(Effect::Store(TrustRecord::Approval(key)));
         }
         // Remove the bar last, so that the key is still barred after a crash in between.
-        if self.barred.remove(&name) {
-            self.revocations.retain(|revocation| revocation.key != name);
+        if self.barred.remove(&fingerprint) {
+            self.revocations
+                .retain(|revocation| revocation.key != fingerprint);
             self.settled = None;
-            effects.push(Effect::Store(TrustRecord::NoBar(name)));
+            effects.push(Effect::Store(TrustRecord::NoBar(fingerprint)));
         }
         Ok(())
     }
@@ -664,11 +668,14 @@ impl TrustCore {
         if self.statements.len() >= MAX_TRUSTED && !self.statements.contains_key(&issuer) {
             // At most MAX_TRUSTED keys are trusted, and the issuer is one of them. So one of the
             // kept statements is of an untrusted key.
-            let gone = self
+            let untrusted = self
                 .statements
                 .iter()
                 .filter(|(key, _)| !self.trusted.contains(key));
-            if let Some((_, first)) = gone.map(|(key, kept)| (kept.content().expires, *key)).min() {
+            if let Some((_, first)) = untrusted
+                .map(|(key, kept)| (kept.content().expires, *key))
+                .min()
+            {
                 self.statements.remove(&first);
                 effects.push(Effect::Store(TrustRecord::NoStatement(first)));
             }
@@ -716,7 +723,7 @@ impl TrustCore {
     /// Returns the trusted peers that are unconfirmed: their announced statement is missing, or
     /// there is no evidence that they trust this machine. Each is paired with the length of its
     /// chain.
-    pub fn unconfirmed(&self, now: u64, peers: &[IndirectState]) -> Vec<(u32, Fingerprint)> {
+    pub fn unconfirmed(&self, now: u64, peers: &[UnlinkedPeer]) -> Vec<(u32, Fingerprint)> {
         let trusting = self.trusting_keys(now);
         let unconfirmed = peers.iter().filter(|peer| {
             let is_missing = self
@@ -766,9 +773,9 @@ impl TrustCore {
         (kept + 1).saturating_sub(MAX_TRUSTED * MEAN_APPROVALS)
     }
 
-    /// Drops untrusted or currently invalid statements, largest first, until `approvals` approvals
+    /// Drops untrusted or currently invalid statements, largest first, until `excess` approvals
     /// are gone. The remaining statements are bounded by the search for trusted keys.
-    pub(super) fn shed(&mut self, now: u64, mut approvals: usize, effects: &mut Vec<Effect>) {
+    pub(super) fn shed(&mut self, now: u64, mut excess: usize, effects: &mut Vec<Effect>) {
         let unused = self
             .statements
             .iter()
@@ -777,10 +784,10 @@ impl TrustCore {
             .map(|(key, kept)| (kept.content().approvals.len(), *key))
             .collect();
         unused.sort_unstable();
-        while approvals > 0
+        while excess > 0
             && let Some((size, key)) = unused.pop()
         {
-            approvals = approvals.saturating_sub(size);
+            excess = excess.saturating_sub(size);
             self.statements.remove(&key);
             effects.push(Effect::Store(TrustRecord::NoStatement(key)));
         }

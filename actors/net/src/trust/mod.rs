@@ -34,8 +34,8 @@ mod simulation;
 mod status;
 mod store;
 
-pub use core::IndirectState;
 pub use core::Policy;
+pub use core::UnlinkedPeer;
 pub use core::{Input, MAX_STRANGERS, MAX_TRUSTED, RENEWAL, State, TrustCore};
 pub use effect::Refusal;
 pub use effect::TrustOrder;

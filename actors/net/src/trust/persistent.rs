@@ -32,7 +32,7 @@ pub struct Handled {
     pub effects: Vec<Effect>,
     /// The last error while signing or writing. Records that could not be written still take effect
     /// in memory, and [`PersistentTrust::save`] retries them.
-    pub unsaved: Option<HomeError>,
+    pub save_error: Option<HomeError>,
 }
 
 impl PersistentTrust {
@@ -104,7 +104,7 @@ impl PersistentTrust {
                 Effect::Publish(statement) => match self.identity.sign(statement) {
                     Ok(signed) => TrustRecord::Statement(signed),
                     Err(error) => {
-                        handled.unsaved = Some(error);
+                        handled.save_error = Some(error);
                         continue;
                     }
                 },
@@ -143,7 +143,7 @@ impl PersistentTrust {
         self.unsaved.retain(|older| file(older) != file(&record));
         if let Err(error) = self.home.store(&record) {
             self.unsaved.push(record);
-            handled.unsaved = Some(error);
+            handled.save_error = Some(error);
         } else if let TrustRecord::Statement(statement) = record
             && statement.issuer() == self.identity.fingerprint()
         {
@@ -203,10 +203,10 @@ mod tests {
         let handled = trust.handle(NOW, Input::Tick);
         assert!(handled.published.is_none() && trust.published().is_none());
         assert!(trust.statement(&own).is_none(), "nobody is given it either");
-        let error = handled.unsaved.unwrap().to_string();
+        let error = handled.save_error.unwrap().to_string();
         assert!(error.contains(&own.to_string()), "{error}");
         let handled = trust.handle(NOW + 5, Input::Approve(key(1)));
-        assert!(handled.changed && handled.published.is_none() && handled.unsaved.is_some());
+        assert!(handled.changed && handled.published.is_none() && handled.save_error.is_some());
         assert!(
             home.trusted_file(&Fingerprint::from_key(&key(1))).exists(),
             "the rest is written"
@@ -215,7 +215,7 @@ mod tests {
             trust.core().trusts(&Fingerprint::from_key(&key(1))),
             "and holds"
         );
-        assert!(trust.save().unsaved.is_some() && trust.has_unsaved());
+        assert!(trust.save().save_error.is_some() && trust.has_unsaved());
         assert!(open(&home).published().is_none());
         fs::remove_dir(&file).unwrap();
         let saved = trust.save().published.unwrap();
@@ -246,7 +246,7 @@ mod tests {
 
         fs::remove_dir(&statement).unwrap();
         let handled = trust.save();
-        assert!(handled.published.is_some() && handled.unsaved.is_some());
+        assert!(handled.published.is_some() && handled.save_error.is_some());
     }
 
     #[test]
@@ -257,15 +257,15 @@ mod tests {
         let file = home.trusted_file(&name);
         fs::create_dir(&file).unwrap();
         let handled = trust.handle(NOW, Input::Approve(key(1)));
-        assert!(handled.changed && handled.unsaved.is_some());
+        assert!(handled.changed && handled.save_error.is_some());
         assert!(
             handled.published.is_some(),
             "the statement has a file of its own"
         );
         let handled = trust.handle(NOW + 1, Input::Revoke(name));
-        assert!(handled.unsaved.is_some() && trust.has_unsaved());
+        assert!(handled.save_error.is_some() && trust.has_unsaved());
         fs::remove_dir(&file).unwrap();
-        assert!(trust.save().unsaved.is_none());
+        assert!(trust.save().save_error.is_none());
         assert!(
             !file.exists(),
             "an approval that was withdrawn is not written later"

@@ -16,7 +16,7 @@ use flotilla_runtime::rate_limit::{LogRateLimit, RateLimit};
 use flotilla_runtime::{Timed, Timer, Watched, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
-use super::core::{IndirectState, Input, MAX_TRUSTED};
+use super::core::{Input, MAX_TRUSTED, UnlinkedPeer};
 use super::effect::{Effect, Refusal, TrustOrder};
 use super::identity::HomeError;
 use super::persistent::{Handled, PersistentTrust};
@@ -144,7 +144,7 @@ pub struct GetStatements(pub Vec<Fingerprint>);
 /// Requests [`TrustCore::unconfirmed`](super::TrustCore::unconfirmed) for these peers.
 #[derive(Message)]
 #[rtype(result = "Vec<(u32, Fingerprint)>")]
-pub struct GetUnconfirmed(pub Vec<IndirectState>);
+pub struct GetUnconfirmed(pub Vec<UnlinkedPeer>);
 
 /// Requests the trust status of every known key.
 #[derive(Message)]
@@ -207,7 +207,7 @@ impl TrustStore {
                 other => self.perform(other),
             }
         }
-        if let Some(error) = &handled.unsaved {
+        if let Some(error) = &handled.save_error {
             self.set_unsaved_reason(error);
         } else if !self.trust.has_unsaved() {
             // A later record of the same file has replaced the one that could not be written.
@@ -233,7 +233,7 @@ impl TrustStore {
             return;
         }
         match SignedStatement::open(bytes) {
-            Ok(statement) if self.within_rate_limit(statement.issuer()) => {
+            Ok(statement) if self.try_pass_rate_limit(statement.issuer()) => {
                 let from = Some(from);
                 self.input_from(from, Input::Statement { from, statement }, context);
             }
@@ -257,12 +257,12 @@ impl TrustStore {
                 };
                 log::info!(target: "trust", "now trusted: {key}, {how}");
                 self.trusted.insert(*key);
-                self.decide(Decision::Trusted(*key));
+                self.broadcast_decision(Decision::Trusted(*key));
             }
             Effect::Distrust { key, reason } => {
                 log::info!(target: "trust", "no longer trusted: {key} ({reason})");
                 self.trusted.remove(*key);
-                self.decide(Decision::Distrusted(*key));
+                self.broadcast_decision(Decision::Distrusted(*key));
             }
             Effect::TrustedBy(key) => {
                 if let Some(suppressed) = self.log.pass(Instant::now(), Some(*key)) {
@@ -286,10 +286,10 @@ impl TrustStore {
         log::info!(target: "trust", "published statement {serial}, approved keys: {approvals}");
         self.orders
             .do_send(TrustOrder::Own(ByteBuf::from(statement.bytes())));
-        self.decide(Decision::Issued(serial));
+        self.broadcast_decision(Decision::Issued(serial));
     }
 
-    fn decide(&self, decision: Decision) {
+    fn broadcast_decision(&self, decision: Decision) {
         for recipient in &self.decisions {
             recipient.do_send(decision.clone());
         }
@@ -315,8 +315,8 @@ impl TrustStore {
         }
     }
 
-    /// Whether one more statement of this issuer is within its rate limit.
-    fn within_rate_limit(&mut self, issuer: Fingerprint) -> bool {
+    /// Counts a statement against its issuer's rate limit. Returns whether it is within the limit.
+    fn try_pass_rate_limit(&mut self, issuer: Fingerprint) -> bool {
         if self.rate_limits.len() >= MAX_TRUSTED && !self.rate_limits.contains_key(&issuer) {
             self.rate_limits.clear();
         }
@@ -370,7 +370,7 @@ impl Timed for TrustStore {
             if let Some(statement) = &handled.published {
                 self.announce_own_statement(statement);
             }
-            match &handled.unsaved {
+            match &handled.save_error {
                 Some(error) => self.set_unsaved_reason(error),
                 None => log::info!(target: "trust", "saved the pending changes"),
             }
@@ -414,7 +414,7 @@ impl Handler<Command> for TrustStore {
         if handled.changed {
             log::info!(target: "trust", "{what} {key}");
         }
-        if let Some(error) = handled.unsaved {
+        if let Some(error) = handled.save_error {
             return Err(CommandError::Unsaved(error.to_string()));
         }
         Ok(CommandOutcome {

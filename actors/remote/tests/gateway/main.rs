@@ -127,7 +127,7 @@ impl Site {
                     };
                     to_gateway.send(WorkMessage::Assign(vec![lease])).unwrap();
                 }
-                GatewayEvent::Received(WorkMessage::News(mut news)) => {
+                GatewayEvent::Received(WorkMessage::Updates(mut news)) => {
                     if let Some(LeaseUpdate::Finished { ending, .. }) = news.pop() {
                         return Ok(ending);
                     }

@@ -204,12 +204,12 @@ fn refused(
     );
     // Deny PTRACE_O_TRACEEXIT, with which a tracer can prevent a killed process from exiting.
     // LeakSanitizer, which needs ptrace, does not use that option.
-    let holds = |request| when([(0, Eq, request), has_bits(3, libc::PTRACE_O_TRACEEXIT)]);
+    let traces_exit = |request| when([(0, Eq, request), has_bits(3, libc::PTRACE_O_TRACEEXIT)]);
     calls.insert(
         libc::SYS_ptrace,
         vec![
-            holds(libc::PTRACE_SEIZE as c_int)?,
-            holds(libc::PTRACE_SETOPTIONS as c_int)?,
+            traces_exit(libc::PTRACE_SEIZE as c_int)?,
+            traces_exit(libc::PTRACE_SETOPTIONS as c_int)?,
         ],
     );
     calls.extend(refused_sockets(confinement.network, full, scoped)?);

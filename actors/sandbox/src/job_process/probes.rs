@@ -110,16 +110,18 @@ fn output(
 /// start and exit by itself. Its exit code is ignored, except for the codes that loaders and shells
 /// use to report something missing (POSIX.1-2024, 2.8.2; ld.so).
 pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
-    let words = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
-    let words = words.iter().find(|words| !words.is_empty());
-    let loads = !words.is_some_and(|words| words.contains(MISSING_VERSION_MESSAGE));
+    let printed = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
+    let printed = printed.iter().find(|printed| !printed.is_empty());
+    let loads = !printed.is_some_and(|printed| printed.contains(MISSING_VERSION_MESSAGE));
     if matches!(output.exit, Exit::Code(code) if !MISSING_EXIT_CODES.contains(&code))
         && !output.timed_out
         && loads
     {
         return None;
     }
-    let words = words.map(|words| format!(": {words}")).unwrap_or_default();
+    let printed = printed
+        .map(|printed| format!(": {printed}"))
+        .unwrap_or_default();
     let hint = match output.exit {
         _ if output.timed_out => " after a timeout",
         Exit::Signal(SIGILL) => " (SIGILL: it needs a different processor)",
@@ -127,7 +129,7 @@ pub fn probe_failure(command: &str, output: &Output) -> Option<String> {
         _ => "",
     };
     Some(format!(
-        "{command} {}{hint}{words}",
+        "{command} {}{hint}{printed}",
         output.exit.verb_phrase()
     ))
 }

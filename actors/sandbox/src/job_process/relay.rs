@@ -42,7 +42,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
     });
     let outbox = Arc::new(Outbox {
         state,
-        jobs: setup.jobs.get(),
+        threads: setup.jobs.get(),
         unsent: Notify::new(),
     });
     let for_smoke_tests = Arc::clone(&outbox);
@@ -170,7 +170,7 @@ fn execute_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
 struct Outbox {
     state: Mutex<OutboxState>,
     /// The number of the pool's threads.
-    jobs: usize,
+    threads: usize,
     /// Notified when a new batch is started.
     unsent: Notify,
 }
@@ -205,7 +205,7 @@ impl Outbox {
         }
         // The owner sends a new lease for each result, and it must arrive before the pool's queue
         // runs dry. So flush as soon as the batch has as many results as there are queued leases.
-        if state.results >= state.open.len().saturating_sub(self.jobs) {
+        if state.results >= state.open.len().saturating_sub(self.threads) {
             state.flush();
         } else if is_first {
             self.unsent.notify_one();

@@ -160,14 +160,14 @@ fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let pid = Pid::from_child(&child);
     let has_own_root = setup.confinement.extent == Extent::Full;
     // Without a pidfd, the exit is noticed at the next check.
-    let end = pidfd_open(pid, PidfdFlags::empty()).ok();
-    let pause = Timespec::try_from(LimitWatch::INTERVAL).ok();
+    let pidfd = pidfd_open(pid, PidfdFlags::empty()).ok();
+    let interval = Timespec::try_from(LimitWatch::INTERVAL).ok();
     loop {
         // The orders are for the job process to read. `poll` reports a closed pipe even if no
         // events are requested.
         let mut waited = vec![PollFd::new(orders, PollFlags::empty())];
-        waited.extend(end.iter().map(|end| PollFd::new(end, PollFlags::IN)));
-        if poll(&mut waited, pause.as_ref()).is_ok() && !waited[0].revents().is_empty() {
+        waited.extend(pidfd.iter().map(|pidfd| PollFd::new(pidfd, PollFlags::IN)));
+        if poll(&mut waited, interval.as_ref()).is_ok() && !waited[0].revents().is_empty() {
             return Ok(());
         }
         match child.try_wait().doing("watch the job process")? {
@@ -205,12 +205,12 @@ fn kill_descendants() {
         }
         // A blocking wait could hang: if the child has a tracer, which may still be alive, the
         // tracer is notified of its exit first.
-        let look = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
+        let peek_options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
         let before = dead.len();
         dead.extend(
             living
                 .into_iter()
-                .filter(|child| !matches!(waitid(WaitId::Pid(*child), look), Ok(None))),
+                .filter(|child| !matches!(waitid(WaitId::Pid(*child), peek_options), Ok(None))),
         );
         if dead.len() == before {
             std::thread::sleep(std::time::Duration::from_millis(1));

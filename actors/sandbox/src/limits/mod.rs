@@ -97,8 +97,8 @@ impl JobLimits {
         } else {
             rustix::system::sysinfo().procs.into()
         };
-        let of_user = getrlimit(Resource::Nproc).current.unwrap_or(u64::MAX);
-        let spare = of_user - RESERVED_PROCESSES.min(of_user / RESERVED_DIVISOR);
+        let user_limit = getrlimit(Resource::Nproc).current.unwrap_or(u64::MAX);
+        let available = user_limit - RESERVED_PROCESSES.min(user_limit / RESERVED_DIVISOR);
         let limits = [
             (Resource::Core, 0),
             (Resource::Fsize, self.disk),
@@ -108,7 +108,7 @@ impl JobLimits {
             ),
             (
                 Resource::Nproc,
-                self.processes.saturating_add(others).min(spare),
+                self.processes.saturating_add(others).min(available),
             ),
             (Resource::Nice, 0),
             (Resource::Rtprio, 0),

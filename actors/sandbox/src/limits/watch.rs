@@ -95,14 +95,15 @@ impl<'a> LimitWatch<'a> {
             let tmpfs = root
                 .filter(|root| device(root) != device("/".as_ref()))
                 .and_then(|root| statvfs(root).ok());
-            let files = tmpfs.map_or(0, |tmpfs| (tmpfs.f_blocks - tmpfs.f_bfree) * tmpfs.f_frsize);
-            self.check_memory(files)?;
+            let tmpfs_bytes =
+                tmpfs.map_or(0, |tmpfs| (tmpfs.f_blocks - tmpfs.f_bfree) * tmpfs.f_frsize);
+            self.check_memory(tmpfs_bytes)?;
         }
         self.check_disk()
     }
 
-    /// Checks the memory limit. `files` is the number of bytes in the job's private `/tmp`.
-    fn check_memory(&mut self, files: u64) -> Result<(), LimitExceeded> {
+    /// Checks the memory limit. `tmpfs_bytes` is the number of bytes in the job's private `/tmp`.
+    fn check_memory(&mut self, tmpfs_bytes: u64) -> Result<(), LimitExceeded> {
         let limit = self.limits.memory;
         let others = self
             .board
@@ -112,7 +113,7 @@ impl<'a> LimitWatch<'a> {
         // All jobs share one limit. An exact measurement is slow, so only take one if this job may
         // exceed what is left.
         let left = others.iter().copied().fold(limit, u64::saturating_sub);
-        let used = files + memory_used(left.saturating_sub(files));
+        let used = tmpfs_bytes + memory_used(left.saturating_sub(tmpfs_bytes));
         if used > limit {
             return Err(LimitExceeded::Memory(limit));
         }
@@ -231,7 +232,7 @@ impl Drop for MemoryBoard {
 /// overestimate.
 fn memory_used(limit: u64) -> u64 {
     let processes = descendants();
-    let files = memory_files(&processes);
+    let memfd_total = memfd_bytes(&processes);
     // PSS divides each shared page among its users. Reading it walks the page tables, so try the
     // cheap upper bound first.
     let proportional = |(thread, resident): &(PathBuf, u64)| {
@@ -239,11 +240,11 @@ fn memory_used(limit: u64) -> u64 {
             .or_else(|| thread.exists().then_some(*resident))
             .unwrap_or(0)
     };
-    let upper_bound = files + processes.iter().map(|(_, resident)| resident).sum::<u64>();
+    let upper_bound = memfd_total + processes.iter().map(|(_, resident)| resident).sum::<u64>();
     if upper_bound <= limit {
         upper_bound
     } else {
-        files + processes.iter().map(proportional).sum::<u64>()
+        memfd_total + processes.iter().map(proportional).sum::<u64>()
     }
 }
 
@@ -251,14 +252,14 @@ fn memory_used(limit: u64) -> u64 {
 /// bytes.
 fn descendants() -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
-    let mut open = procfs::own_children();
-    while let Some(pid) = open.pop() {
+    let mut pending = procfs::own_children();
+    while let Some(pid) = pending.pop() {
         let threads = fs::read_dir(format!("/proc/{pid}/task"))
             .into_iter()
             .flatten()
             .flatten();
         let threads: Vec<_> = threads.map(|entry| entry.path()).collect();
-        open.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
+        pending.extend(threads.iter().flat_map(|thread| procfs::children(thread)));
         // The main thread reports no memory if it exited before the others, so try every thread.
         found.extend(threads.into_iter().find_map(|thread| {
             sum(&thread.join("status"), &["VmRSS:", "VmSwap:"]).map(|resident| (thread, resident))
@@ -268,7 +269,7 @@ fn descendants() -> Vec<(PathBuf, u64)> {
 }
 
 /// Returns the bytes in open memfd_create(2) files, which use memory even when they are not mapped.
-fn memory_files(processes: &[(PathBuf, u64)]) -> u64 {
+fn memfd_bytes(processes: &[(PathBuf, u64)]) -> u64 {
     let Ok(sample) = memfd_create(c"sample", MemfdFlags::CLOEXEC).and_then(fstat) else {
         return 0;
     };

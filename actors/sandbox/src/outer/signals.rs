@@ -121,8 +121,8 @@ impl Relay {
             // Don't forward keyboard signals: they already reach the whole process group, and a
             // second Ctrl-C would mean "kill the tests". A hangup may reach only the session
             // leader, so it is always forwarded.
-            let is_key = info.ssi_code == libc::SI_KERNEL && signal != Signal::SIGHUP;
-            if !is_key && signal != Signal::SIGCHLD {
+            let is_from_keyboard = info.ssi_code == libc::SI_KERNEL && signal != Signal::SIGHUP;
+            if !is_from_keyboard && signal != Signal::SIGCHLD {
                 self.send(signal);
             }
         }

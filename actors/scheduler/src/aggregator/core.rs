@@ -101,15 +101,15 @@ impl AggregatorCore {
             AggregatorMsg::WarmAttempt { test, attempt } => {
                 self.warm_attempts.entry(test).or_default().push(attempt);
             }
-            AggregatorMsg::WarmDoubt(doubt) => {
-                let summary = doubt.lines().next().unwrap_or_default();
+            AggregatorMsg::WarmEngineUnreliable(details) => {
+                let summary = details.lines().next().unwrap_or_default();
                 self.policy.omissions.push(Omission {
                     reason: format!(
                         "confirmation of the warm results; run with --no-warm ({summary})"
                     ),
                     exit_code: ExitCode::Broken,
                 });
-                events.push(self.progress.event(now, EventKind::Notice(doubt)));
+                events.push(self.progress.event(now, EventKind::Notice(details)));
             }
             AggregatorMsg::ShowRunning(outputs) => {
                 let running = self.progress.outputs(outputs);
@@ -143,7 +143,7 @@ impl AggregatorCore {
         if self.done {
             return;
         }
-        for test in self.progress.slow(now.instant) {
+        for test in self.progress.take_newly_slow(now.instant) {
             events.push(self.progress.event(now, EventKind::Slow(Box::new(test))));
         }
     }
@@ -161,14 +161,14 @@ impl AggregatorCore {
             ..self.progress.stats().counts
         };
         // A complete run is timed up to its last verdict, even if listing finishes later.
-        let is_whole = self.stopped.is_none() && counts.finished() > 0;
+        let is_complete = self.stopped.is_none() && counts.finished() > 0;
         let summary = Summary {
             counts,
             skipped: self.skipped + counts.skipped,
             not_run: not_run.len() as u64,
             listing_complete: all_found,
             stopped: self.stopped,
-            elapsed: self.progress.elapsed(if is_whole {
+            elapsed: self.progress.elapsed(if is_complete {
                 self.last_verdict
             } else {
                 now.instant
@@ -200,11 +200,11 @@ impl AggregatorCore {
             output.stdout = Captured::default();
             output.stderr = Captured::default();
         }
-        if let Some(there) = &report.refuted {
-            let peer = there.place.peer().unwrap_or_default();
-            let what = match there.skip_reason() {
+        if let Some(overruled) = &report.refuted {
+            let peer = overruled.place.peer().unwrap_or_default();
+            let what = match overruled.skip_reason() {
                 Some(reason) => format!("was skipped ({reason})"),
-                None if there.outcome == Outcome::Pass => "passed unexpectedly".into(),
+                None if overruled.outcome == Outcome::Pass => "passed unexpectedly".into(),
                 None => "failed".into(),
             };
             let place = match report.place.peer() {

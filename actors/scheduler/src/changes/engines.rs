@@ -39,7 +39,7 @@ impl WatchedEngines {
     }
 
     /// Finds the remaining libraries, and hashes every file that is not in `cache`.
-    pub(super) fn read(&self, library_path: &[PathBuf], cache: Option<&Path>) {
+    pub(super) fn find_and_hash(&self, library_path: &[PathBuf], cache: Option<&Path>) {
         let libraries = |program: &PathBuf| {
             let found =
                 requirements(std::slice::from_ref(program), library_path).unwrap_or_else(|error| {

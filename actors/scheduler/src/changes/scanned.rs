@@ -18,7 +18,7 @@ pub struct WatchedInputs {
     /// Each file, and the indices of the files that it mentions.
     files: Vec<(WatchedFile, OnceLock<Vec<usize>>)>,
     /// The first index of each path. Built lazily, so that it does not delay peers.
-    numbers: OnceLock<HashMap<PathBuf, usize>>,
+    indices: OnceLock<HashMap<PathBuf, usize>>,
 }
 
 impl WatchedInputs {
@@ -30,14 +30,14 @@ impl WatchedInputs {
         Self {
             root: root.real_path().unwrap_or_else(|_| root.to_owned()),
             files,
-            numbers: OnceLock::new(),
+            indices: OnceLock::new(),
         }
     }
 
     /// Returns the index of each path.
-    pub fn numbers(&self) -> &HashMap<PathBuf, usize> {
+    pub fn indices(&self) -> &HashMap<PathBuf, usize> {
         let numbered = || self.files.iter().enumerate().rev();
-        self.numbers.get_or_init(|| {
+        self.indices.get_or_init(|| {
             numbered()
                 .map(|(number, (file, _))| (file.path().to_owned(), number))
                 .collect()
@@ -55,7 +55,7 @@ impl WatchedInputs {
             .skip(turn % parts * size)
             .take(size);
         // A file that appears at two paths in the tree was scanned twice, so skip the duplicate.
-        part.filter(|(number, file)| self.numbers().get(file.path()) == Some(number))
+        part.filter(|(number, file)| self.indices().get(file.path()) == Some(number))
             .map(|(_, file)| file)
     }
 
@@ -66,24 +66,26 @@ impl WatchedInputs {
             .map(|file| (&*file.path, file.digest))
             .collect();
         let files = self.files.iter().map(|(file, _)| file);
-        let other = files.filter(|file| later.get(file.path()).copied() != file.original());
-        other.map(|file| file.path().to_owned()).collect()
+        let changed = files.filter(|file| later.get(file.path()).copied() != file.original());
+        changed.map(|file| file.path().to_owned()).collect()
     }
 
     /// Returns the file at this root-relative path, if it was scanned.
-    pub fn get(&self, place: &Path) -> Option<&WatchedFile> {
-        Some(&self.files[self.number(place)?].0)
+    pub fn get(&self, relative_path: &Path) -> Option<&WatchedFile> {
+        Some(&self.files[self.number(relative_path)?].0)
     }
 
     /// Returns the files at these paths and, transitively, the files that they mention. The files
     /// that a test loads or imports do not appear in its command.
-    pub fn used<'a>(&self, places: impl Iterator<Item = &'a Path>) -> Vec<&WatchedFile> {
-        let mut open: Vec<usize> = places.filter_map(|place| self.number(place)).collect();
+    pub fn used<'a>(&self, paths: impl Iterator<Item = &'a Path>) -> Vec<&WatchedFile> {
+        let mut pending: Vec<usize> = paths
+            .filter_map(|relative_path| self.number(relative_path))
+            .collect();
         let mut used = BTreeSet::new();
-        while let Some(number) = open.pop() {
+        while let Some(number) = pending.pop() {
             if used.insert(number) {
                 let (file, mentioned) = &self.files[number];
-                open.extend(mentioned.get_or_init(|| self.mentioned_by(file)));
+                pending.extend(mentioned.get_or_init(|| self.mentioned_by(file)));
             }
         }
         used.into_iter()
@@ -91,13 +93,13 @@ impl WatchedInputs {
             .collect()
     }
 
-    fn number(&self, place: &Path) -> Option<usize> {
-        let path = self.root.join(place);
+    fn number(&self, relative_path: &Path) -> Option<usize> {
+        let path = self.root.join(relative_path);
         let past_links = || {
-            self.numbers()
+            self.indices()
                 .get(&path.parent()?.real_path().ok()?.join(path.file_name()?))
         };
-        self.numbers().get(&path).or_else(past_links).copied()
+        self.indices().get(&path).or_else(past_links).copied()
     }
 
     /// Returns the files whose paths appear in this file, relative either to it or to the root.
@@ -112,7 +114,7 @@ impl WatchedInputs {
             .iter()
             .flat_map(|path| bases.map(|base| base.join(path.trim_start_matches('/'))));
         paths
-            .filter_map(|path| self.numbers().get(&normalize(&path)).copied())
+            .filter_map(|path| self.indices().get(&normalize(&path)).copied())
             .collect()
     }
 }

@@ -105,9 +105,9 @@ impl SchedulerCore {
             return None;
         }
         let (rate, mut limit) = match supply {
-            // An executor in doubt only receives confirmations. It must accept those, since all
-            // peers may be in doubt and waiting for each other.
-            _ if executor.in_doubt => (0.0, executor.slots() + executor.withdrawn),
+            // A throttled executor only receives confirmations. It must accept those, since all
+            // peers may be throttled and waiting for each other.
+            _ if executor.throttled => (0.0, executor.slots() + executor.withdrawn),
             Supply::Plenty if self.wants_batch(executor) => (0.0, executor.credit),
             Supply::Plenty => return None,
             Supply::Short { left, total_rate } => {
@@ -122,9 +122,9 @@ impl SchedulerCore {
             }
         };
         if executor.is_local()
-            && let Some(before_last_failure) = self.failures.local_leases()
+            && let Some(local_limit) = self.failures.local_leases()
         {
-            limit = limit.min(before_last_failure);
+            limit = limit.min(local_limit);
         }
         Some(Offer { id, rate, limit })
     }
@@ -146,11 +146,11 @@ impl SchedulerCore {
             && executor.has_room()
         {
             let is_full = executor.leased >= limit;
-            let is_in_doubt = executor.in_doubt;
+            let is_throttled = executor.throttled;
             if self.confirm_next(now, id, is_full) {
                 continue;
             }
-            if is_full || is_in_doubt || self.is_draining(id) {
+            if is_full || is_throttled || self.is_draining(id) {
                 return;
             }
             // Reruns that decide whether the run continues go before new tests. Other reruns go
@@ -170,7 +170,7 @@ impl SchedulerCore {
             } else {
                 // The test is a suspect. Move it out of the table, where it would block the tests
                 // behind it.
-                self.refusals.wait(index);
+                self.refusals.enqueue(index);
             }
         }
     }
@@ -181,7 +181,7 @@ impl SchedulerCore {
         let expected = self
             .table
             .length(index)
-            .known()
+            .known_seconds()
             .map(Duration::from_secs_f64);
         if let Some(why) = self.reasons.get(&index) {
             return why.clone();
@@ -220,7 +220,7 @@ impl SchedulerCore {
     }
 
     /// Whether this executor may run this test alongside the tests that are already leased.
-    pub(super) fn is_allowed(&self, id: ExecutorId, index: Index) -> bool {
+    pub(super) fn meets_constraints(&self, id: ExecutorId, index: Index) -> bool {
         let constraint = self.table.constraint(index);
         self.executors
             .get(id)
@@ -231,12 +231,12 @@ impl SchedulerCore {
     /// to run, the suspects, and those pinned to this machine.
     fn next_refused(&mut self, now: Instant, executor: ExecutorId) -> Option<Index> {
         let may = |index: Index| {
-            self.is_allowed(executor, index)
+            self.meets_constraints(executor, index)
                 && !self.is_barred_from(executor, index)
                 && self.strikes_allow(now, executor, index)
         };
         let index = self.refusals.first(may)?;
-        self.refusals.leased(index);
+        self.refusals.dequeue(index);
         Some(index)
     }
 
@@ -347,7 +347,7 @@ pub(super) struct Sweeps {
 
 impl Sweeps {
     /// Counts an input with the given `weight`. Returns whether a sweep is due.
-    pub(super) fn is_due(&mut self, weight: usize, executors: usize) -> bool {
+    pub(super) fn count_input(&mut self, weight: usize, executors: usize) -> bool {
         self.since_last = self.since_last.saturating_add(weight);
         let due = executors <= MAX_ALWAYS_SWEPT || self.since_last >= executors;
         if due {
@@ -370,7 +370,9 @@ mod tests {
             (3000, 1),
         ] {
             let mut sweeps = Sweeps::default();
-            let count = (0..6000).filter(|_| sweeps.is_due(1, executors)).count();
+            let count = (0..6000)
+                .filter(|_| sweeps.count_input(1, executors))
+                .count();
             assert_eq!(count * executors, 6000 * visits);
         }
     }

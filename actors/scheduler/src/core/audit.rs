@@ -16,7 +16,7 @@ use super::confirm::{Confirmation, MAX_PROLONGATION, Purpose};
 use super::effect::Effect;
 use super::executors::Executor;
 use super::table::Index;
-use super::trust::{FIRST_CONFIRMED, MAX_DIFFERENCES};
+use super::trust::{FIRST_CONFIRMED, MAX_OVERRULED};
 use crate::aggregator::{AggregatorMsg, Attempt};
 
 /// A verdict is considered wrong if this many attempts fail to reproduce it. A few would not be
@@ -53,7 +53,7 @@ impl SchedulerCore {
     /// Audits the results that went unconfirmed because their peer was the only machine, if another
     /// machine has since joined.
     pub(super) fn audit_unchecked_peers(&mut self) {
-        for peer in self.trust.once_alone() {
+        for peer in self.trust.peers_once_alone() {
             let place = Place::Peer(peer.clone());
             let is_other = |executor: &Executor| executor.place != place && executor.credit > 0;
             if !self.executors.working().any(is_other) {
@@ -81,13 +81,13 @@ impl SchedulerCore {
     /// too often.
     pub(super) fn overrule(&mut self, peer: &str, effects: &mut Vec<Effect>) {
         let record = self.trust.of(peer);
-        record.count_difference();
-        if record.differences != MAX_DIFFERENCES {
-            self.update_doubt(peer);
+        record.count_overruled();
+        if record.times_overruled != MAX_OVERRULED {
+            self.update_throttling(peer);
             return;
         }
         let verdicts = std::mem::take(&mut record.verdicts);
-        let why = format!("{MAX_DIFFERENCES} of its results differed from those of other machines");
+        let why = format!("{MAX_OVERRULED} of its results differed from those of other machines");
         self.quarantine(peer, &why, effects);
         self.drop_held_results(peer, effects);
         if !verdicts.is_empty() {
@@ -173,7 +173,7 @@ impl SchedulerCore {
     }
 
     /// Handles a verdict that could not be reproduced. If the peer has not been discredited yet,
-    /// the test may just be flaky, so this only counts as one difference.
+    /// the test may just be flaky, so this only counts as one overruled result.
     pub(super) fn fail_audit(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(audit) = self.confirmations.open.get(&index) else {
             return;
@@ -198,14 +198,14 @@ impl SchedulerCore {
     pub(super) fn report_open_audits(&self, effects: &mut Vec<Effect>) {
         let open = self.confirmations.open.values();
         let audits = open.filter(|open| open.purpose == Purpose::Audit);
-        let Some(worst) = audits
+        let Some(most_attempted) = audits
             .clone()
             .max_by_key(|audit| audit.ballot.results.len())
         else {
             return;
         };
-        let peer = &worst.peer;
-        let evidence = if let Some(last) = worst.ballot.results.last()
+        let peer = &most_attempted.peer;
+        let evidence = if let Some(last) = most_attempted.ballot.results.last()
             && let Some(case) = last.ending.case()
         {
             format!("{} has a different result on {}", case.name, last.place)

@@ -125,7 +125,7 @@ impl SchedulerCore {
             }
         }
         self.failures
-            .verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
+            .count_verdict(verdict.attempt.as_expected(), !verdict.earlier.is_empty());
         effects.push(Effect::Tell(AggregatorMsg::Verdict {
             test: verdict.test,
             attempt: verdict.attempt,

@@ -18,7 +18,7 @@ use super::leases::Leased;
 use super::table::Index;
 use super::trust::{Confirmer, TrackRecord};
 use crate::aggregator::Attempt;
-use crate::options::ConfirmFailures;
+use crate::options::ConfirmResults;
 
 /// Once the queue is empty, expected results that took longer than this are not sampled, because
 /// confirming them would delay the end of the run by as much.
@@ -61,7 +61,7 @@ pub(super) struct Confirmation {
     max_rounds: usize,
     /// Executors that were leased this confirmation but produced no result.
     excluded: Vec<ExecutorId>,
-    /// Whether this confirmation is included in the peer's [open](TrackRecord::open) count.
+    /// Whether this is included in the peer's [open](TrackRecord::open_count_mut) count.
     is_counted: bool,
 }
 
@@ -116,9 +116,9 @@ pub(super) struct Confirmations {
     pub(super) witnesses: BTreeMap<Index, Place>,
     /// Whether a verdict has turned out to be wrong. Its audit stays open, and is in no queue.
     pub(super) has_failed_audit: bool,
-    /// Whether any result was accepted unconfirmed for lack of a second machine (`any_released`),
-    /// and whether any was cross-checked (`any_compared`).
-    any_released: bool,
+    /// Whether any result was accepted unconfirmed for lack of a second machine
+    /// (`any_unconfirmed`), and whether any was cross-checked (`any_compared`).
+    any_unconfirmed: bool,
     any_compared: bool,
 }
 
@@ -152,7 +152,7 @@ impl Confirmations {
 
     /// Whether results needed confirming, but none could be confirmed.
     pub(super) fn nothing_was_cross_checked(&self) -> bool {
-        self.any_released && !self.any_compared
+        self.any_unconfirmed && !self.any_compared
     }
 }
 
@@ -190,7 +190,7 @@ impl SchedulerCore {
                 Confirmation::new(purpose, peer.clone(), Class::of(&attempt), rounds);
             self.hold(index, confirmation, attempt);
         } else {
-            self.count_attempt(index, attempt, None, effects);
+            self.accept_attempt(index, attempt, None, effects);
         }
     }
 
@@ -201,14 +201,14 @@ impl SchedulerCore {
         peer: &str,
         attempt: &Attempt,
     ) -> Option<Purpose> {
-        if self.trust.policy == ConfirmFailures::Off
+        if self.trust.policy == ConfirmResults::Off
             || self.ending.has_begun()
             || self.reruns.has(index)
         {
             return None;
         }
         let runs_locally = self.runs_locally(index);
-        let is_last = self.all_found && self.table.waiting() == 0;
+        let is_queue_empty = self.all_found && self.table.waiting() == 0;
         let confirmer = match Class::of(attempt) {
             // Confirm locally: the peer's confinement may be the cause, and if the peer is at
             // fault, a rerun would wrongly mark the test as flaky.
@@ -229,7 +229,7 @@ impl SchedulerCore {
             }
             _ if attempt.is_cached() => None,
             Class::Expected | Class::Skipped => {
-                let is_costly = is_last && attempt.duration() > MAX_PROLONGATION;
+                let is_costly = is_queue_empty && attempt.duration() > MAX_PROLONGATION;
                 self.trust.sample_expected(peer, attempt, is_costly)
             }
         };
@@ -256,9 +256,12 @@ impl SchedulerCore {
                 self.withdraw(lease);
             }
         }
-        *self.trust.of(&confirmation.peer).open(confirmation.class) += 1;
+        *self
+            .trust
+            .of(&confirmation.peer)
+            .open_count_mut(confirmation.class) += 1;
         confirmation.is_counted = true;
-        self.update_doubt(&confirmation.peer);
+        self.update_throttling(&confirmation.peer);
         self.confirmations.open.insert(index, confirmation);
         self.queue_confirmation(index);
     }
@@ -279,7 +282,7 @@ impl SchedulerCore {
             }
             if confirmation.rounds >= confirmation.max_rounds {
                 self.confirmations.undecided.push(index);
-                // Stop counting it against the peer, which would otherwise stay in doubt and
+                // Stop counting it against the peer, which would otherwise stay throttled and
                 // receive no tests, so that the run would never become idle.
                 self.stop_counting(index);
                 return;
@@ -325,7 +328,7 @@ impl SchedulerCore {
 
     /// Leases the next suitable confirmation to this executor, and returns whether there was one. A
     /// peer that `is_full` accepts none. This machine still accepts those that it cannot delegate
-    /// to a peer, because a peer in doubt may be waiting for the result.
+    /// to a peer, because a throttled peer may be waiting for the result.
     pub(super) fn confirm_next(&mut self, now: Instant, id: ExecutorId, is_full: bool) -> bool {
         if is_full && !self.executors.is_local(id) {
             return false;
@@ -334,7 +337,7 @@ impl SchedulerCore {
             let confirmation = self.confirmations.open.get(&index);
             !(is_full && confirmation.is_some_and(Confirmation::is_routine))
                 && self.may_confirm(id, index)
-                && self.is_allowed(id, index)
+                && self.meets_constraints(id, index)
         };
         let queue = &self.confirmations.to_lease;
         let next = queue.iter().take(MAX_SCANNED).position(may_take);
@@ -402,12 +405,12 @@ impl SchedulerCore {
             // Prefer the peer's result if only the peer had the original files.
             let is_first_better = last.ran_with_changes() && !first.ran_with_changes();
             let accepted = if is_first_better { 0 } else { last_position };
-            self.count_result(index, accepted, None, effects);
+            self.accept_result(index, accepted, None, effects);
         } else if last.place == Place::Local {
             let accepted = match (Class::of(first), class) {
                 // This machine lacks what the test needs, which is not the peer's fault.
                 (Class::Expected, Class::Skipped) => {
-                    return self.count_result(index, 0, None, effects);
+                    return self.accept_result(index, 0, None, effects);
                 }
                 (Class::Expected, Class::Expected)
                     if confirmation.purpose != Purpose::TryBaseline =>
@@ -474,22 +477,22 @@ impl SchedulerCore {
                 refuted = Some(Box::new(result.clone()));
             }
             // A peer that produced both results is not overruled: the test is flaky.
-            let is_known = overruled.iter().any(|(known, _)| known == peer);
-            if !ballot.has(&result.place, class) && !is_known {
+            let is_listed = overruled.iter().any(|(known, _)| known == peer);
+            if !ballot.has(&result.place, class) && !is_listed {
                 overruled.push((peer.clone(), result.denial()));
             }
         }
-        self.count_result(index, accepted, refuted, effects);
+        self.accept_result(index, accepted, refuted, effects);
         for (peer, denial) in overruled {
             match denial {
-                Some(error) => self.tolerate(&peer, error, effects),
+                Some(error) => self.report_confinement(&peer, error, effects),
                 None => self.overrule(&peer, effects),
             }
         }
     }
 
     /// Closes a confirmation, and accepts its result at this position.
-    fn count_result(
+    fn accept_result(
         &mut self,
         index: Index,
         position: usize,
@@ -498,7 +501,7 @@ impl SchedulerCore {
     ) {
         if let Some(mut confirmation) = self.close_confirmation(index) {
             let attempt = confirmation.ballot.results.swap_remove(position);
-            self.count_attempt(index, attempt, refuted, effects);
+            self.accept_attempt(index, attempt, refuted, effects);
         }
     }
 
@@ -517,8 +520,8 @@ impl SchedulerCore {
             && std::mem::take(&mut confirmation.is_counted)
         {
             let peer = confirmation.peer.clone();
-            *self.trust.of(&peer).open(confirmation.class) -= 1;
-            self.update_doubt(&peer);
+            *self.trust.of(&peer).open_count_mut(confirmation.class) -= 1;
+            self.update_throttling(&peer);
         }
     }
 
@@ -532,7 +535,7 @@ impl SchedulerCore {
         }
         if let Some(position) = ballot.common_class().and_then(|class| ballot.first(class)) {
             log::debug!("accepting {:?} without confirmation", self.table.id(index));
-            self.count_result(index, position, None, effects);
+            self.accept_result(index, position, None, effects);
         }
     }
 
@@ -558,7 +561,7 @@ impl SchedulerCore {
             return;
         }
         for index in std::mem::take(&mut self.confirmations.awaiting) {
-            self.confirmations.any_released = true;
+            self.confirmations.any_unconfirmed = true;
             self.release(index, effects);
         }
         let is_busy = !self.all_found
@@ -575,7 +578,8 @@ impl SchedulerCore {
                     self.fail_audit(index, effects);
                 }
                 Some(confirmation) => {
-                    effects.push(self.given_up(index, confirmation.ballot.describe_conflict()));
+                    effects
+                        .push(self.give_up_effect(index, confirmation.ballot.describe_conflict()));
                     self.close_confirmation(index);
                 }
                 None => {}
@@ -588,7 +592,7 @@ impl SchedulerCore {
 
     /// Closes all confirmations because the run is stopping, except for audits of discredited
     /// peers. An unconfirmed failure is only accepted if its peer has shown that it can pass tests.
-    pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
+    pub(super) fn close_all_confirmations(&mut self, effects: &mut Vec<Effect>) {
         self.confirmations.to_lease.clear();
         for index in Vec::from_iter(self.confirmations.open.keys().copied()) {
             let Some(confirmation) = self.confirmations.open.get(&index) else {
@@ -596,7 +600,7 @@ impl SchedulerCore {
             };
             let record = self.trust.of(&confirmation.peer);
             let is_credible = match confirmation.class {
-                Class::Expected => record.differences == 0,
+                Class::Expected => record.times_overruled == 0,
                 Class::Skipped | Class::Unexpected => record.has_clean_record(),
             };
             if confirmation.is_undisputed() && is_credible {
@@ -609,7 +613,7 @@ impl SchedulerCore {
 
     /// Handles a test that failed only on a peer, with an error typical of confinement. The peer is
     /// not penalised.
-    fn tolerate(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
+    fn report_confinement(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.trust.of(peer).confines, true) {
             effects.push(Effect::notice(format!(
                 "a test got {error} on {peer} only: {PEERS_CONFINE}"
@@ -617,9 +621,9 @@ impl SchedulerCore {
         }
     }
 
-    pub(super) fn update_doubt(&mut self, peer: &str) {
-        let is_in_doubt = self.trust.of(peer).is_in_doubt();
-        self.executors.set_in_doubt(peer, is_in_doubt);
+    pub(super) fn update_throttling(&mut self, peer: &str) {
+        let is_throttled = self.trust.of(peer).is_throttled();
+        self.executors.set_throttled(peer, is_throttled);
     }
 }
 

@@ -22,7 +22,7 @@ impl SchedulerCore {
         }
         let is_refused = |index| self.is_refused_by_all(index);
         let is_any_refused = self.table.waiting() == 0 && self.refusals.first(is_refused).is_some();
-        if is_any_refused || self.has_unfit_tests() {
+        if is_any_refused || self.has_tests_without_executor() {
             // Another peer may be able to run that test, so double the number of executors each
             // time.
             return Some(self.executors.len());
@@ -31,12 +31,12 @@ impl SchedulerCore {
         let typical = self.typical.seconds();
         let at_least = self.median_running_time(now);
         let mut slots = 0.0;
-        let mut heavy_slots = 0.0;
+        let mut heavy_or_serial_slots = 0.0;
         let mut add = |constraint: Constraint, length: Length, tests: usize| {
             // A short test only justifies a fraction of a slot.
             let each = (length.seconds(typical).max(at_least) / MIN_SECONDS_PER_SLOT).min(1.0);
             if constraint.runs_singly() {
-                heavy_slots += each * tests as f64;
+                heavy_or_serial_slots += each * tests as f64;
             } else {
                 slots += each * tests as f64;
             }
@@ -59,8 +59,12 @@ impl SchedulerCore {
 
         // A large peer runs no more heavy tests than a small one, so heavy tests alone may call for
         // more peers than the total does.
-        let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS as f64);
-        Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
+        let for_all = self.peers_for(
+            slots + heavy_or_serial_slots,
+            Executor::slots,
+            ASSUMED_SLOTS as f64,
+        );
+        Some(for_all.max(self.peers_for(heavy_or_serial_slots, |executor| executor.max_heavy, 1.0)))
     }
 
     /// Estimates how long the executors need for the tests that have not started. `None` if the run

@@ -37,7 +37,7 @@ impl SchedulerCore {
         let first = !self.ending.has_begun();
         self.ending.begin(now, kill);
         // The run no longer waits for confirmations and reruns.
-        self.release_all(effects);
+        self.close_all_confirmations(effects);
         self.end_reruns(effects);
         if first && let Some(reason) = reason {
             effects.push(Effect::event(EventKind::Stopping(reason)));
@@ -53,7 +53,7 @@ impl SchedulerCore {
     pub(super) fn abort_if_stuck(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if self.executors.is_empty()
             && self.work_left()
-            && let Some(reason) = self.last_lost.take()
+            && let Some(reason) = self.last_loss_reason.take()
         {
             self.abort(now, reason, effects);
         }
@@ -62,7 +62,7 @@ impl SchedulerCore {
     /// Aborts a run because no executor can run its remaining tests.
     pub(super) fn abort(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
         self.ending.begin(now, false);
-        self.release_all(effects);
+        self.close_all_confirmations(effects);
         effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
         effects.push(Effect::Stuck { reason });
     }
@@ -158,7 +158,7 @@ impl Failures {
     }
 
     /// Counts a verdict. `flaky` means that an earlier attempt was unexpected.
-    pub(super) fn verdict(&mut self, as_expected: bool, flaky: bool) {
+    pub(super) fn count_verdict(&mut self, as_expected: bool, flaky: bool) {
         self.count += u64::from(!as_expected || (flaky && self.limit.flaky_counts));
     }
 
@@ -221,7 +221,7 @@ mod tests {
             local_slots,
         });
         for &(as_expected, flaky) in verdicts {
-            failures.verdict(as_expected, flaky);
+            failures.count_verdict(as_expected, flaky);
         }
         failures
     }

@@ -54,7 +54,7 @@ impl SchedulerCore {
                 )));
             }
             let reason = format!("this machine cannot run it: {reason}");
-            effects.push(self.given_up(leased.index, reason));
+            effects.push(self.give_up_effect(leased.index, reason));
             return;
         };
         let Some(executor) = self.executors.get_mut(leased.executor) else {
@@ -69,7 +69,7 @@ impl SchedulerCore {
     }
 
     /// Handles a test that cannot be sent to a peer.
-    pub(super) fn was_unsent(
+    pub(super) fn on_unsent(
         &mut self,
         leased: &Leased,
         was_last: bool,
@@ -102,7 +102,7 @@ impl SchedulerCore {
             let reasons = self.refusals.reasons(leased.index);
             self.reasons
                 .insert(leased.index, Why::ExecutorError { reasons });
-            self.refusals.wait(leased.index);
+            self.refusals.enqueue(leased.index);
         }
     }
 
@@ -141,7 +141,7 @@ impl SchedulerCore {
     }
 
     /// Whether there are executors, but some queued tests have a build that none of them can run.
-    pub(super) fn has_unfit_tests(&self) -> bool {
+    pub(super) fn has_tests_without_executor(&self) -> bool {
         let is_unfit = |constraint| self.executors.none_fits(constraint);
         self.executors.working().next().is_some() && self.table.has_constrained(is_unfit)
     }
@@ -153,8 +153,9 @@ impl SchedulerCore {
             return;
         }
         // An executor with credit and no leases has already been offered every queued test.
-        let is_done = |executor: &Executor| executor.has_credit() && !executor.lacks.is_empty();
-        if !self.executors.working().all(is_done) {
+        let has_no_runnable_test =
+            |executor: &Executor| executor.accepts_any_lease() && !executor.lacks.is_empty();
+        if !self.executors.working().all(has_no_runnable_test) {
             return;
         }
         // While no peer is connected, it is up to the peer source to report that the last candidate
@@ -164,7 +165,7 @@ impl SchedulerCore {
             return;
         }
         let is_unfit = |index| self.executors.none_fits(self.table.constraint(index));
-        if self.has_unfit_tests() || self.refusals.first(is_unfit).is_some() {
+        if self.has_tests_without_executor() || self.refusals.first(is_unfit).is_some() {
             let reason = "the remaining tests need a build for a platform that no machine in this run supports";
             self.abort(now, reason.into(), effects);
         } else if self.reruns.waiting() > 0 {
@@ -185,18 +186,21 @@ impl SchedulerCore {
         if busy || self.executors.is_empty() {
             return;
         }
-        let is_awaited = self.is_any_peer_awaited(now);
+        let is_peer_awaited = self.is_any_peer_awaited(now);
         for index in std::mem::take(&mut self.refusals.waiting) {
             if self.give_up_suspect(index, effects) {
                 continue;
             }
-            if !is_awaited && self.is_refused_by_all(index) {
+            if !is_peer_awaited && self.is_refused_by_all(index) {
                 let reasons = self.refusals.reasons(index);
                 effects.push(
-                    self.given_up(index, format!("no peer can run it: {}", reasons.join("; "))),
+                    self.give_up_effect(
+                        index,
+                        format!("no peer can run it: {}", reasons.join("; ")),
+                    ),
                 );
             } else {
-                self.refusals.wait(index);
+                self.refusals.enqueue(index);
             }
         }
     }
@@ -235,7 +239,7 @@ impl Refusals {
     }
 
     /// Queues the test for another executor.
-    pub(super) fn wait(&mut self, index: Index) {
+    pub(super) fn enqueue(&mut self, index: Index) {
         self.waiting.push_back(index);
     }
 
@@ -245,7 +249,7 @@ impl Refusals {
     }
 
     /// Removes a test from the queue, because it was leased.
-    pub(super) fn leased(&mut self, index: Index) {
+    pub(super) fn dequeue(&mut self, index: Index) {
         if let Some(at) = self.waiting.iter().position(|&waits| waits == index) {
             self.waiting.remove(at);
         }

@@ -111,15 +111,15 @@ impl Executors {
             .collect()
     }
 
-    /// Marks all executors of a peer as in doubt, or clears the mark.
-    pub(super) fn set_in_doubt(&mut self, peer: &str, in_doubt: bool) {
+    /// Marks all executors of a peer as throttled, or clears the mark.
+    pub(super) fn set_throttled(&mut self, peer: &str, throttled: bool) {
         for executor in self
             .by_number
             .iter_mut()
             .flatten()
             .filter(|executor| executor.is_peer(peer))
         {
-            executor.in_doubt = in_doubt;
+            executor.throttled = throttled;
         }
     }
 
@@ -170,7 +170,7 @@ pub(super) struct Executor {
     /// Whether the executor has been silent for several seconds.
     pub(super) suspected: bool,
     /// Whether too many of the executor's unexpected results and skips are awaiting confirmation.
-    pub(super) in_doubt: bool,
+    pub(super) throttled: bool,
     /// Whether the executor is reserved for a suspect or for a test that must run alone.
     pub(super) isolated: bool,
     /// Number of outstanding leases.
@@ -218,7 +218,7 @@ impl Executor {
             max_heavy: max_heavy.max(1),
             lacks: Vec::new(),
             suspected: false,
-            in_doubt: false,
+            throttled: false,
             isolated: false,
             leased: 0,
             heavy: 0,
@@ -251,9 +251,9 @@ impl Executor {
     }
 
     /// Whether the run can use the executor at the moment: it has credit, and is neither suspected
-    /// nor in doubt.
+    /// nor throttled.
     pub(super) fn is_usable(&self) -> bool {
-        !self.suspected && !self.in_doubt && self.credit > 0
+        !self.suspected && !self.throttled && self.credit > 0
     }
 
     /// Whether the executor can accept a confirmation now.
@@ -262,8 +262,8 @@ impl Executor {
     }
 
     /// Whether the executor can accept any kind of lease now.
-    pub(super) fn has_credit(&self) -> bool {
-        self.has_room() && !self.in_doubt
+    pub(super) fn accepts_any_lease(&self) -> bool {
+        self.has_room() && !self.throttled
     }
 
     /// Whether the executor can accept a test with this constraint, given the outstanding leases.
@@ -284,7 +284,7 @@ impl Executor {
 
     /// Whether the executor could start a test immediately.
     pub(super) fn is_idle(&self) -> bool {
-        self.has_credit() && self.live() < self.slots()
+        self.accepts_any_lease() && self.live() < self.slots()
     }
 
     /// Returns how many tests must finish per slot before a new lease would start; 0 if a slot is
@@ -394,10 +394,10 @@ impl Executor {
         let slots = self.slots() as f64;
         // However busy the machine was in previous runs, a speed that differs from its slot count
         // by a factor of more than 32 is not credible.
-        let first = self
+        let prior = self
             .rated
             .map_or(slots, |rated| rated.clamp(slots / 32.0, slots * 32.0));
-        (self.work + first) / (self.busy_until(now) + typical.max(1e-3))
+        (self.work + prior) / (self.busy_until(now) + typical.max(1e-3))
     }
 
     /// Returns the measured rate in typical tests per second, if it has done enough to measure it.
@@ -407,7 +407,7 @@ impl Executor {
     }
 
     /// Returns the time in seconds until the executor could start another test at this rate.
-    pub(super) fn wait(&self, rate: f64) -> f64 {
+    pub(super) fn queue_seconds(&self, rate: f64) -> f64 {
         let ahead = self.live().saturating_sub(self.slots());
         ahead as f64 / rate
     }

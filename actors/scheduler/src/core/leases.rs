@@ -30,7 +30,7 @@ pub(super) struct Leased {
     group: Option<TestGroup>,
     /// For a withdrawn lease that blocks its group: when it was last checked, and the total wait up
     /// to then.
-    withdrawn: Option<(Instant, Duration)>,
+    hand_back_wait: Option<(Instant, Duration)>,
 }
 
 /// Whether other tests were running on its executor when a test started.
@@ -43,7 +43,7 @@ pub(super) enum Overlap {
 }
 
 /// A lease that has just been withdrawn.
-pub(super) struct Dropped {
+pub(super) struct Withdrawal {
     pub(super) executor: ExecutorId,
     /// Whether this was the test's last live lease.
     pub(super) was_last: bool,
@@ -92,7 +92,7 @@ impl Leases {
             queued: None,
             live: true,
             group,
-            withdrawn: None,
+            hand_back_wait: None,
         };
         if let Some(group) = group {
             self.groups.insert(group, lease);
@@ -121,7 +121,7 @@ impl Leases {
             let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else {
                 continue;
             };
-            let (seen, waited) = leased.withdrawn.get_or_insert((now, Duration::ZERO));
+            let (seen, waited) = leased.hand_back_wait.get_or_insert((now, Duration::ZERO));
             *waited += now.saturating_duration_since(*seen).min(MAX_TICK);
             *seen = now;
             if *waited >= timeout {
@@ -160,13 +160,13 @@ impl Leases {
 
     /// Removes a lease that its executor has answered. The flag is true if it was the test's last
     /// live lease.
-    pub(super) fn answered(
+    pub(super) fn remove_answered(
         &mut self,
         executor: ExecutorId,
         lease: LeaseId,
     ) -> Option<(Leased, bool)> {
-        let own = self.by_executor.get_mut(executor.0 as usize)?;
-        own.remove(own.binary_search(&lease).ok()?);
+        let held = self.by_executor.get_mut(executor.0 as usize)?;
+        held.remove(held.binary_search(&lease).ok()?);
         let leased = self.out.remove(&lease)?;
         if let Some(group) = leased.group {
             self.groups.remove(&group);
@@ -177,16 +177,16 @@ impl Leases {
 
     /// Removes all leases of an executor. Returns the live ones, oldest first, each with a flag
     /// that is true if it was the test's last live lease.
-    pub(super) fn lost(&mut self, executor: ExecutorId) -> Vec<(Leased, bool)> {
+    pub(super) fn remove_all_of(&mut self, executor: ExecutorId) -> Vec<(Leased, bool)> {
         let had: Vec<LeaseId> = self.held_by(executor).map(|(lease, _)| lease).collect();
         let lost = had
             .into_iter()
-            .filter_map(|lease| self.answered(executor, lease));
+            .filter_map(|lease| self.remove_answered(executor, lease));
         lost.filter(|(leased, _)| leased.live).collect()
     }
 
     /// Withdraws a lease, so that its result is ignored. Returns `None` if it was not live.
-    pub(super) fn withdraw(&mut self, lease: LeaseId) -> Option<Dropped> {
+    pub(super) fn withdraw(&mut self, lease: LeaseId) -> Option<Withdrawal> {
         let leased = self.out.get_mut(&lease)?;
         if !leased.live {
             return None;
@@ -195,7 +195,7 @@ impl Leases {
         let index = leased.index;
         let executor = leased.executor;
         let was_last = self.drop_live(lease, index);
-        Some(Dropped { executor, was_last })
+        Some(Withdrawal { executor, was_last })
     }
 
     /// Counts a lease that is no longer live. Returns whether its test has no live lease left.
@@ -227,7 +227,11 @@ impl Leases {
     }
 
     /// Returns an executor other than `than` on which a copy of the test is running.
-    pub(super) fn runs_elsewhere(&self, index: Index, than: ExecutorId) -> Option<ExecutorId> {
+    pub(super) fn other_running_executor(
+        &self,
+        index: Index,
+        than: ExecutorId,
+    ) -> Option<ExecutorId> {
         let mut copies = self
             .copies
             .get(&index)?
@@ -263,12 +267,12 @@ impl Leases {
 
     /// Returns the leases of an executor, oldest first.
     pub(super) fn held_by(&self, executor: ExecutorId) -> impl Iterator<Item = (LeaseId, &Leased)> {
-        let own = self
+        let held = self
             .by_executor
             .get(executor.0 as usize)
             .into_iter()
             .flatten();
-        own.filter_map(|&lease| Some((lease, self.out.get(&lease)?)))
+        held.filter_map(|&lease| Some((lease, self.out.get(&lease)?)))
     }
 
     /// Records an attempt, so that the test's next lease has a higher attempt number.
@@ -295,10 +299,10 @@ mod tests {
         assert_eq!((leases.live(), leases.live_of(7)), (2, 2));
         assert!(!leases.withdraw(first).unwrap().was_last);
         assert!(leases.withdraw(first).is_none(), "it was withdrawn before");
-        let (leased, was_last) = leases.answered(BOB, second).unwrap();
+        let (leased, was_last) = leases.remove_answered(BOB, second).unwrap();
         assert!(leased.live && was_last);
         assert_eq!(leases.live(), 0);
-        let (leased, was_last) = leases.answered(ALICE, first).unwrap();
+        let (leased, was_last) = leases.remove_answered(ALICE, first).unwrap();
         assert!(
             !leased.live && !was_last,
             "a withdrawn lease decides nothing"
@@ -319,7 +323,7 @@ mod tests {
         leases.withdraw(lease);
         assert!(!leases.is_free(group) && leases.overdue_withdrawals(now, timeout).is_empty());
         assert_eq!(leases.overdue_withdrawals(now + timeout, timeout), [ALICE]);
-        leases.answered(ALICE, lease);
+        leases.remove_answered(ALICE, lease);
         assert!(leases.is_free(group) && leases.is_free(TestGroup::named("other")));
     }
 
@@ -328,9 +332,9 @@ mod tests {
         let mut leases = Leases::default();
         let now = Instant::now();
         let (lease, _) = leases.add(now, ALICE, 0, None);
-        assert!(leases.answered(BOB, lease).is_none());
-        assert_eq!(leases.lost(ALICE).len(), 1);
-        assert!(leases.answered(ALICE, lease).is_none());
+        assert!(leases.remove_answered(BOB, lease).is_none());
+        assert_eq!(leases.remove_all_of(ALICE).len(), 1);
+        assert!(leases.remove_answered(ALICE, lease).is_none());
     }
 
     #[test]

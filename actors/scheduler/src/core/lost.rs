@@ -31,11 +31,14 @@ pub(super) enum Loss<'a> {
 
 impl SchedulerCore {
     /// Removes an executor. Returns it, and its live leases as
-    /// [`Leases::lost`](super::Leases::lost) does.
+    /// [`Leases::remove_all_of`](super::Leases::remove_all_of) does.
     fn remove(&mut self, executor: ExecutorId) -> Option<(Executor, Vec<(Leased, bool)>)> {
         self.outbox.forget(executor);
         self.confirmations.executors_changed();
-        Some((self.executors.remove(executor)?, self.leases.lost(executor)))
+        Some((
+            self.executors.remove(executor)?,
+            self.leases.remove_all_of(executor),
+        ))
     }
 
     /// Excludes a peer from the rest of the run, and reassigns its tests.
@@ -46,22 +49,22 @@ impl SchedulerCore {
         let notice = format!("{peer} is excluded from the run: {why}");
         log::debug!("{notice}");
         effects.push(Effect::notice(notice.clone()));
-        let part = PeerRole::Out {
+        let role = PeerRole::Out {
             reason: why.to_owned(),
         };
         effects.push(Effect::event(EventKind::Peer(PeerUpdate {
             peer: peer.to_owned(),
-            part,
+            role,
         })));
         for executor in self.executors.belonging_to(peer) {
             effects.push(Effect::StopExecutor {
                 executor,
                 kill: true,
             });
-            let Some((gone, had)) = self.remove(executor) else {
+            let Some((gone, lost_leases)) = self.remove(executor) else {
                 continue;
             };
-            for (leased, was_last) in had.into_iter().rev() {
+            for (leased, was_last) in lost_leases.into_iter().rev() {
                 if self.confirmations.has(leased.index) {
                     self.confirm_elsewhere(leased.index, executor);
                 } else if self.reruns.has(leased.index) {
@@ -74,7 +77,7 @@ impl SchedulerCore {
                 }
             }
         }
-        self.last_lost = Some(notice);
+        self.last_loss_reason = Some(notice);
     }
 
     /// Reclaims up to `max` tests that the executor has not started, newest first.
@@ -100,7 +103,7 @@ impl SchedulerCore {
     }
 
     /// Removes a lost executor, and reassigns its tests.
-    pub(super) fn lost(
+    pub(super) fn on_lost(
         &mut self,
         now: Instant,
         executor: ExecutorId,
@@ -112,27 +115,27 @@ impl SchedulerCore {
             Loss::Death(death, reason) => (Some(death), reason),
             Loss::Other(reason) => (None, reason),
         };
-        let Some((gone, had)) = self.remove(executor) else {
+        let Some((gone, lost_leases)) = self.remove(executor) else {
             return;
         };
         log::debug!(
             "{executor:?} is lost with {} leases (death: {death:?}): {reason}",
-            had.len()
+            lost_leases.len()
         );
         self.absences.begin(now);
         if let Some(death) = death {
-            let running = running(&gone, &had);
+            let running = running(&gone, &lost_leases);
             self.strikes.add(now, &gone, death, reason, running);
         }
         let mut moved = 0;
         // Iterate in reverse to preserve the order, since each test is put at the front of the
         // queue.
-        for (leased, was_last) in had.into_iter().rev() {
+        for (leased, was_last) in lost_leases.into_iter().rev() {
             let index = leased.index;
             if leased.started.is_some() {
                 let runs_on = self
                     .leases
-                    .runs_elsewhere(index, executor)
+                    .other_running_executor(index, executor)
                     .map(|other| self.executors.place(other));
                 effects.push(Effect::Tell(AggregatorMsg::Left {
                     test: self.table.id(index),
@@ -143,7 +146,7 @@ impl SchedulerCore {
                 self.confirm_elsewhere(index, executor);
             } else if self.reruns.has(index)
                 && death.is_some()
-                && self.strikes.exhausted(index).is_some()
+                && self.strikes.give_up_reason(index).is_some()
             {
                 // The test keeps killing executors, but it has already failed once, so that failure
                 // becomes its verdict.
@@ -172,7 +175,7 @@ impl SchedulerCore {
         {
             effects.push(loss_notice(peer, loss, reason, moved));
         }
-        self.last_lost = Some(reason.to_owned());
+        self.last_loss_reason = Some(reason.to_owned());
     }
 
     /// Whether the test's strikes allow this executor to run it now.
@@ -214,15 +217,15 @@ impl SchedulerCore {
         if self.runs_locally(index) {
             return false;
         }
-        let Some(reason) = self.strikes.exhausted(index) else {
+        let Some(reason) = self.strikes.give_up_reason(index) else {
             return false;
         };
-        effects.push(self.given_up(index, reason));
+        effects.push(self.give_up_effect(index, reason));
         true
     }
 
     /// Returns the effect that reports a test as an infrastructure error.
-    pub(super) fn given_up(&self, index: Index, reason: String) -> Effect {
+    pub(super) fn give_up_effect(&self, index: Index, reason: String) -> Effect {
         log::debug!("abandoning {:?}: {reason}", self.table.id(index));
         Effect::Tell(AggregatorMsg::GivenUp(InfraError {
             test: self.table.id(index),
@@ -247,8 +250,8 @@ fn loss_notice(peer: &str, loss: Loss<'_>, reason: &str, moved: usize) -> Effect
 
 /// Returns the tests that an executor was probably running. Starts are reported with a delay, so
 /// the oldest queued leases are assumed to occupy any slots that appear free.
-fn running(executor: &Executor, had: &[(Leased, bool)]) -> Vec<Index> {
-    let (started, waiting): (Vec<&Leased>, _) = had
+fn running(executor: &Executor, lost_leases: &[(Leased, bool)]) -> Vec<Index> {
+    let (started, waiting): (Vec<&Leased>, _) = lost_leases
         .iter()
         .map(|(leased, _)| leased)
         .partition(|leased| leased.started.is_some());
@@ -320,7 +323,7 @@ impl Strikes {
     ) {
         let place = &executor.place;
         let isolated = executor.isolated;
-        if death == Death::Daemon && !isolated && self.broke_together(now, &running) {
+        if death == Death::Daemon && !isolated && self.record_break(now, &running) {
             log::debug!("no test gets strikes: another connection broke at the same time");
             return;
         }
@@ -346,7 +349,7 @@ impl Strikes {
     /// Records a broken connection. If another connection has just broken while running different
     /// tests, no single test explains both, so this revokes the strikes for the earlier break and
     /// returns true.
-    fn broke_together(&mut self, now: Instant, running: &[Index]) -> bool {
+    fn record_break(&mut self, now: Instant, running: &[Index]) -> bool {
         let other = self.last_break.take().filter(|last| {
             now.saturating_duration_since(last.at) < COMMON_CAUSE_WINDOW
                 && !last.running.iter().any(|index| running.contains(index))
@@ -394,7 +397,7 @@ impl Strikes {
     }
 
     /// Describes a suspect's deaths, if it has used up its isolated attempts.
-    pub(super) fn exhausted(&self, index: Index) -> Option<String> {
+    pub(super) fn give_up_reason(&self, index: Index) -> Option<String> {
         let record = self
             .suspect(index)
             .filter(|record| record.isolated.len() >= self.retries as usize)?;

@@ -81,7 +81,7 @@ impl SchedulerCore {
         let typical = self.typical.seconds();
         // Positive floats sort in the same order as their bit patterns, which implement `Ord`.
         let by_wait = |(id, executor): (ExecutorId, &Executor)| {
-            let wait = executor.wait(executor.rate(now, typical));
+            let wait = executor.queue_seconds(executor.rate(now, typical));
             (wait >= MIN_WAIT_TO_MOVE).then_some((wait.to_bits(), id))
         };
         // The victim is always the executor with the longest queue in seconds. It is re-ranked
@@ -225,7 +225,7 @@ impl SchedulerCore {
             && let Some(index) = self.hand_back(lease, |from| taken_back(from, "it is late there"))
         {
             self.strikes.keep_local(index);
-            self.refusals.wait(index);
+            self.refusals.enqueue(index);
         }
     }
 
@@ -281,20 +281,20 @@ impl SchedulerCore {
         let ahead = if leased.started.is_some() {
             0.0
         } else {
-            executor.wait(executor.rate(now, typical))
+            executor.queue_seconds(executor.rate(now, typical))
         };
         // Each copy raises the threshold for the next, so that a test that is simply slow does not
         // fill all idle executors. A group's test is moved rather than copied, which discards its
         // progress, so that counts as one copy.
-        let is_moved = self.table.constraint(leased.index).group.is_some();
-        let others = self.leases.live_of(leased.index) - 1 + usize::from(is_moved);
+        let is_grouped = self.table.constraint(leased.index).group.is_some();
+        let others = self.leases.live_of(leased.index) - 1 + usize::from(is_grouped);
         let threshold = (expected + ahead) * THRESHOLD_GROWTH.powi(others as i32);
         let late = elapsed - if executor.suspected { 0.0 } else { threshold };
         (late > 0.0).then_some(late)
     }
 
     fn may_run(&self, id: ExecutorId, index: Index) -> bool {
-        self.is_allowed(id, index)
+        self.meets_constraints(id, index)
             && !self.is_barred_from(id, index)
             && !self.needs_isolation(id, index)
     }
@@ -305,14 +305,14 @@ impl SchedulerCore {
         let leased = self.leases.get(lease)?;
         let index = leased.index;
         let executor = leased.executor;
-        let begun = leased.started.map(|_| leased.attempt);
+        let started_attempt = leased.started.map(|_| leased.attempt);
         if !self.withdraw(lease) {
             return None;
         }
         let why = why(self.executors.place(executor));
         log::debug!("{:?} is to be handed back: {why:?}", self.table.id(index));
         self.reasons.insert(index, why);
-        if let Some(attempt) = begun {
+        if let Some(attempt) = started_attempt {
             self.leases.count_attempt(index, attempt);
         }
         Some(index)

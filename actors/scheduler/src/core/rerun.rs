@@ -39,7 +39,7 @@ use crate::options::Reruns;
 
 impl SchedulerCore {
     /// Handles an accepted attempt: either reruns the test or makes this its verdict.
-    pub(super) fn count_attempt(
+    pub(super) fn accept_attempt(
         &mut self,
         index: Index,
         attempt: Attempt,
@@ -63,7 +63,7 @@ impl SchedulerCore {
             self.reruns.solo.insert(index);
         } else if is_final || !self.decide_rerun(index, attempt.retries(), effects) {
             let earlier = self.reruns.take(index).unwrap_or_default().attempts;
-            self.verdict(index, attempt, earlier, refuted, effects);
+            self.give_verdict(index, attempt, earlier, refuted, effects);
             return;
         }
         let test = self.table.id(index);
@@ -81,11 +81,21 @@ impl SchedulerCore {
         self.reruns.push(index, attempt);
     }
 
-    /// Decides whether to rerun a test after an unexpected outcome. `own` is the test's own retry
-    /// count. Cancels all reruns if too many tests have failed. Call this exactly once per
+    /// Decides whether to rerun a test after an unexpected outcome. `test_retries` is the test's
+    /// retry count. Cancels all reruns if too many tests have failed. Call this exactly once per
     /// unexpected attempt, since it counts them.
-    fn decide_rerun(&mut self, index: Index, own: Option<u32>, effects: &mut Vec<Effect>) -> bool {
-        let count = self.reruns.policy.count.or(own).unwrap_or_default();
+    fn decide_rerun(
+        &mut self,
+        index: Index,
+        test_retries: Option<u32>,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
+        let count = self
+            .reruns
+            .policy
+            .count
+            .or(test_retries)
+            .unwrap_or_default();
         if count == 0 || self.ending.has_begun() || self.table.is_done(index) {
             return false;
         }
@@ -121,7 +131,7 @@ impl SchedulerCore {
         }
         if let Some(last) = earlier.pop() {
             log::debug!("{:?} gets no further attempt", self.table.id(index));
-            self.verdict(index, last, earlier, None, effects);
+            self.give_verdict(index, last, earlier, None, effects);
         }
     }
 
@@ -151,13 +161,13 @@ impl SchedulerCore {
             Why::Rerun
         };
         let lease = self.lease(now, id, index, why);
-        self.reruns.leased(index, lease);
+        self.reruns.set_lease(index, lease);
         true
     }
 
     /// Whether this executor may run the next attempt at this test.
     fn may_run_again(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
-        if !self.is_allowed(id, index) {
+        if !self.meets_constraints(id, index) {
             return false;
         }
         let Some(executor) = self.executors.get(id) else {
@@ -169,7 +179,7 @@ impl SchedulerCore {
         if self.runs_locally(index) {
             return executor.is_local();
         }
-        if self.strikes.is_suspect(index) && self.strikes.exhausted(index).is_none() {
+        if self.strikes.is_suspect(index) && self.strikes.give_up_reason(index).is_none() {
             return self.strikes_allow(now, id, index);
         }
         let constraint = self.table.constraint(index);
@@ -332,7 +342,7 @@ impl RerunQueue {
     }
 
     /// Records that this lease is the next attempt at a waiting test.
-    fn leased(&mut self, index: Index, lease: LeaseId) {
+    fn set_lease(&mut self, index: Index, lease: LeaseId) {
         if let Some(failing) = self.tests.get_mut(&index) {
             failing.lease = Some(lease);
         }

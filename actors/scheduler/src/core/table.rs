@@ -25,7 +25,7 @@ pub(super) struct Table {
     /// The tests that are serial.
     serial: BTreeSet<Index>,
     /// Requeued tests that have no constraint.
-    again: VecDeque<Index>,
+    requeued: VecDeque<Index>,
     /// Tests that cannot run alongside certain others, by constraint. They start as early as
     /// possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
@@ -57,7 +57,7 @@ impl Table {
             groups: BTreeMap::new(),
             builds: None,
             serial: BTreeSet::new(),
-            again: VecDeque::new(),
+            requeued: VecDeque::new(),
             constrained: BTreeMap::new(),
             priorities: BTreeMap::new(),
             early: VecDeque::new(),
@@ -103,9 +103,9 @@ impl Table {
         }
         self.waiting += 1;
         let constraint = self.constraint(index);
-        let is_sorted =
+        let needs_sorting =
             constraint.serial || (constraint.build.is_some() && !constraint.excludes_others());
-        if is_sorted && entry.priority.is_none() {
+        if needs_sorting && entry.priority.is_none() {
             // Many of these tests can run concurrently, so keep them sorted longest first, after
             // those with a priority.
             let flags = &self.flags;
@@ -147,9 +147,9 @@ impl Table {
         let constrained =
             constraint.and_then(|constraint| self.constrained.get_mut(&constraint)?.pop_front());
         let next = constrained
-            .or_else(|| self.again.pop_front())
-            .or_else(|| self.earliest())
-            .or_else(|| self.longest(max_seconds))?;
+            .or_else(|| self.requeued.pop_front())
+            .or_else(|| self.pop_prioritised())
+            .or_else(|| self.pop_longest(max_seconds))?;
         self.waiting -= 1;
         Some(next)
     }
@@ -217,7 +217,7 @@ impl Table {
             .map(|(length, count)| (Constraint::default(), *length, *count));
         self.plain
             .iter()
-            .chain([&self.again])
+            .chain([&self.requeued])
             .chain(self.constrained.values())
             .filter_map(|queue| {
                 let first = *queue.front()?;
@@ -235,7 +235,7 @@ impl Table {
             .chain(early)
     }
 
-    fn earliest(&mut self) -> Option<Index> {
+    fn pop_prioritised(&mut self) -> Option<Index> {
         let index = self.early.pop_front()?;
         *self.early_lengths.entry(self.length(index)).or_default() -= 1;
         Some(index)
@@ -246,9 +246,9 @@ impl Table {
         self.non_empty_plain != 0
     }
 
-    fn longest(&mut self, max_seconds: f64) -> Option<Index> {
+    fn pop_longest(&mut self, max_seconds: f64) -> Option<Index> {
         let length = self.non_empty_plain.checked_ilog2()?;
-        let known = Length(length as u8).known();
+        let known = Length(length as u8).known_seconds();
         if known.is_some_and(|seconds| seconds > max_seconds) {
             return None;
         }
@@ -265,7 +265,7 @@ impl Table {
         self.waiting += 1;
         let constraint = self.constraint(index);
         let queue = if constraint.is_unconstrained() {
-            &mut self.again
+            &mut self.requeued
         } else {
             self.constrained.entry(constraint).or_default()
         };
@@ -398,7 +398,7 @@ impl Length {
     }
 
     /// Returns the length in seconds, if it is known.
-    pub(super) fn known(self) -> Option<f64> {
+    pub(super) fn known_seconds(self) -> Option<f64> {
         (!matches!(self.0, UNKNOWN | SLOW)).then(|| self.seconds(0.0))
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use super::ballot::Class;
 use super::table::Index;
 use crate::aggregator::Attempt;
-use crate::options::{AUTO_CONFIRMED, ConfirmFailures};
+use crate::options::{AUTO_CONFIRMED, ConfirmResults};
 
 /// How many of each peer's passes, and how many of its unexpected results, are confirmed before
 /// sampling starts.
@@ -19,7 +19,7 @@ const EXPECTED_INTERVAL: u64 = 59;
 const UNEXPECTED_INTERVAL: u64 = 5;
 /// A peer is discredited once this many of its results have been overruled. Fewer are attributed to
 /// flaky tests.
-pub(super) const MAX_DIFFERENCES: u32 = 3;
+pub(super) const MAX_OVERRULED: u32 = 3;
 
 /// Who may confirm a result, if this machine can run the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(super) struct TrackRecord {
     seen_expected: u64,
     seen_unexpected: u64,
     /// The number of its results that were overruled.
-    pub(super) differences: u32,
+    pub(super) times_overruled: u32,
     /// Whether a test has failed only on this peer, with a permission error typical of confinement.
     pub(super) confines: bool,
     /// Whether any of its results were accepted unconfirmed because no other machine was available.
@@ -58,7 +58,7 @@ pub(super) struct TrackRecord {
 
 impl TrackRecord {
     /// Returns the counter of pending confirmations for this class.
-    pub(super) fn open(&mut self, class: Class) -> &mut usize {
+    pub(super) fn open_count_mut(&mut self, class: Class) -> &mut usize {
         match class {
             Class::Expected => &mut self.open_expected,
             Class::Skipped | Class::Unexpected => &mut self.open_others,
@@ -76,14 +76,14 @@ impl TrackRecord {
 
     /// Counts an overruled result. This resets the confirmed passes, so the next few are confirmed
     /// again.
-    pub(super) fn count_difference(&mut self) {
-        self.differences += 1;
+    pub(super) fn count_overruled(&mut self) {
+        self.times_overruled += 1;
         self.confirmed_passes = 0;
     }
 
     /// Whether the peer may confirm results in place of this machine.
     pub(super) fn is_reliable(&self) -> bool {
-        self.confirmed_passes >= FIRST_CONFIRMED && self.differences == 0
+        self.confirmed_passes >= FIRST_CONFIRMED && self.times_overruled == 0
     }
 
     /// Whether the peer is known to report real failures.
@@ -98,16 +98,16 @@ impl TrackRecord {
 
     /// Whether the peer has a confirmed pass and has never been overruled.
     pub(super) fn has_clean_record(&self) -> bool {
-        self.has_passed() && self.differences == 0
+        self.has_passed() && self.times_overruled == 0
     }
 
     pub(super) fn is_discredited(&self) -> bool {
-        self.differences >= MAX_DIFFERENCES
+        self.times_overruled >= MAX_OVERRULED
     }
 
     /// Whether the peer receives no new tests until some of its results are confirmed. A machine
     /// that fails everything is fast, and would otherwise consume the whole queue.
-    pub(super) fn is_in_doubt(&self) -> bool {
+    pub(super) fn is_throttled(&self) -> bool {
         let confirmed = self.confirmed_unexpected + self.confirmed_skips;
         self.open_others >= FIRST_CONFIRMED && (confirmed < FIRST_CONFIRMED || !self.has_passed())
     }
@@ -122,7 +122,7 @@ impl TrackRecord {
 /// The track records of all peers, by name.
 #[derive(Default)]
 pub(super) struct Trust {
-    pub(super) policy: ConfirmFailures,
+    pub(super) policy: ConfirmResults,
     /// The number of confirmed unexpected results across all peers.
     pub(super) confirmed_unexpected: u32,
     /// Whether any test was quick enough to be confirmed without prolonging the run.
@@ -131,7 +131,7 @@ pub(super) struct Trust {
 }
 
 impl Trust {
-    pub(super) fn new(policy: ConfirmFailures) -> Self {
+    pub(super) fn new(policy: ConfirmResults) -> Self {
         Self {
             policy,
             ..Self::default()
@@ -155,7 +155,7 @@ impl Trust {
     }
 
     /// Returns the peers that [were alone](TrackRecord::was_alone).
-    pub(super) fn once_alone(&self) -> Vec<String> {
+    pub(super) fn peers_once_alone(&self) -> Vec<String> {
         let peers = self.peers.iter().filter(|(_, record)| record.was_alone);
         peers.map(|(peer, _)| peer.clone()).collect()
     }
@@ -187,7 +187,7 @@ impl Trust {
     /// samples unless it `is_behind`.
     pub(super) fn sample_unexpected(&mut self, peer: &str, is_behind: bool) -> Option<Confirmer> {
         let confirms_all =
-            self.policy == ConfirmFailures::All || self.confirmed_unexpected < AUTO_CONFIRMED;
+            self.policy == ConfirmResults::All || self.confirmed_unexpected < AUTO_CONFIRMED;
         let record = self.of(peer);
         if confirms_all || record.is_on_probation() {
             return Some(Confirmer::ThisMachine);

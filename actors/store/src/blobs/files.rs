@@ -198,10 +198,10 @@ pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
 const MAGIC: Magic = *b"FLPACK\0\x01";
 /// The size of everything before the list, in bytes.
 const HEADER_SIZE: usize = 8 + 4 + 4;
-const ENTRY: usize = Digest::SIZE + 4;
+const ENTRY_SIZE: usize = Digest::SIZE + 4;
 /// The maximum number of blobs in a pack. In the pack, each has a header that is larger than an
 /// entry of the list.
-const MAX_BLOBS: usize = MAX_PACK_SIZE / ENTRY;
+const MAX_BLOBS: usize = MAX_PACK_SIZE / ENTRY_SIZE;
 /// The size of the initial read, which is enough for the blob list of most packs.
 const FIRST_READ: u64 = 16 << 10;
 /// The maximum size of a pack file in bytes. zstd makes incompressible bytes only slightly larger.
@@ -214,7 +214,7 @@ pub(super) type BlobList = Vec<(Digest, u64)>;
 #[derive(Clone, Debug)]
 pub struct Body {
     unpacked: Unpacked,
-    places: BTreeMap<Digest, usize>,
+    part_indices: BTreeMap<Digest, usize>,
 }
 
 impl Body {
@@ -225,14 +225,19 @@ impl Body {
             .parts()
             .enumerate()
             .filter(|(_, part)| part.is_whole());
-        let places = whole.map(|(place, part)| (part.digest, place)).collect();
-        Self { unpacked, places }
+        let part_indices = whole
+            .map(|(part_index, part)| (part.digest, part_index))
+            .collect();
+        Self {
+            unpacked,
+            part_indices,
+        }
     }
 
     /// Returns the bytes of a blob, if it is in the pack.
     pub fn get(&self, digest: &Digest) -> Option<&[u8]> {
-        let place = *self.places.get(digest)?;
-        self.unpacked.part(place).map(|part| part.bytes)
+        let part_index = *self.part_indices.get(digest)?;
+        self.unpacked.part(part_index).map(|part| part.bytes)
     }
 }
 
@@ -240,7 +245,7 @@ impl Body {
 pub(super) fn pack_file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
     let count = unpacked.parts().len();
     let mut bytes =
-        Vec::with_capacity(HEADER_SIZE + count * ENTRY + Digest::SIZE + pack.data.len());
+        Vec::with_capacity(HEADER_SIZE + count * ENTRY_SIZE + Digest::SIZE + pack.data.len());
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&pack.unpacked.to_be_bytes());
     // Both numbers fit: they are far below MAX_PACK_SIZE.
@@ -259,10 +264,10 @@ pub(super) fn pack_file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
 fn read_list(file: &mut File) -> io::Result<Option<BlobList>> {
     let mut bytes = Vec::with_capacity(FIRST_READ as usize);
     (&*file).take(FIRST_READ).read_to_end(&mut bytes)?;
-    let Some((_, count)) = front(&mut &bytes[..]) else {
+    let Some((_, count)) = parse_header(&mut &bytes[..]) else {
         return Ok(None);
     };
-    let length = HEADER_SIZE + count * ENTRY + Digest::SIZE;
+    let length = HEADER_SIZE + count * ENTRY_SIZE + Digest::SIZE;
     if let Some(more) = length.checked_sub(bytes.len()) {
         file.take(more as u64).read_to_end(&mut bytes)?;
     }
@@ -279,7 +284,7 @@ pub(super) fn read_body(file: &mut File, name: &Digest) -> io::Result<Option<Bod
 /// Parses and verifies the content of the pack file with this name.
 fn parse_body(bytes: &[u8], name: &Digest) -> Option<Body> {
     let (list, data) = entries(bytes)?;
-    let (unpacked, _) = front(&mut &bytes[..])?;
+    let (unpacked, _) = parse_header(&mut &bytes[..])?;
     if Digest::from_content(data) != *name {
         return None;
     }
@@ -297,7 +302,7 @@ fn parse_body(bytes: &[u8], name: &Digest) -> Option<Body> {
 }
 
 /// Reads the unpacked size and the number of entries that follow.
-fn front(body: &mut &[u8]) -> Option<(u32, usize)> {
+fn parse_header(body: &mut &[u8]) -> Option<(u32, usize)> {
     if array(body)? != MAGIC {
         return None;
     }
@@ -309,10 +314,10 @@ fn front(body: &mut &[u8]) -> Option<(u32, usize)> {
 /// Parses and verifies the blob list. Returns it, and the data that follows.
 fn entries(bytes: &[u8]) -> Option<(BlobList, &[u8])> {
     let mut body = bytes;
-    let (_, count) = front(&mut body)?;
-    let mut listed = take(&mut body, count * ENTRY)?;
+    let (_, count) = parse_header(&mut body)?;
+    let mut listed = take(&mut body, count * ENTRY_SIZE)?;
     let checksum = array(&mut body)?;
-    if Digest::from_content(bytes.get(..HEADER_SIZE + count * ENTRY)?).0 != checksum {
+    if Digest::from_content(bytes.get(..HEADER_SIZE + count * ENTRY_SIZE)?).0 != checksum {
         return None;
     }
     let mut list = Vec::with_capacity(count);
@@ -401,7 +406,7 @@ mod tests {
                 .len(),
             2000
         );
-        fs::write(&path, &bytes[..2000 * ENTRY]).unwrap();
+        fs::write(&path, &bytes[..2000 * ENTRY_SIZE]).unwrap();
         assert_eq!(read_list(&mut File::open(&path).unwrap()).unwrap(), None);
         fs::write(&path, [&MAGIC[..], &[0xff; 64]].concat()).unwrap();
         assert_eq!(

@@ -56,7 +56,7 @@ pub(super) struct BlobIndex {
     /// The disk space reserved for incoming files, in bytes.
     reserved: u64,
     /// The disk space used by the units in `evictable`, in bytes.
-    evictable_room: u64,
+    evictable_bytes: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -143,10 +143,10 @@ impl BlobIndex {
                 pinned,
             },
         );
-        self.taken += room(size);
+        self.taken += disk_usage(size);
         if pinned == 0 {
             self.evictable.insert((used, unit));
-            self.evictable_room += room(size);
+            self.evictable_bytes += disk_usage(size);
         }
         true
     }
@@ -159,9 +159,9 @@ impl BlobIndex {
         for digest in &held.blobs {
             self.locations.remove(digest);
         }
-        self.taken -= room(held.size);
+        self.taken -= disk_usage(held.size);
         if self.evictable.remove(&(held.used, unit)) {
-            self.evictable_room -= room(held.size);
+            self.evictable_bytes -= disk_usage(held.size);
         }
     }
 
@@ -172,11 +172,11 @@ impl BlobIndex {
 
     /// Records that a blob is used now. Returns whether it is held.
     pub fn touch(&mut self, digest: &Digest, now: i64) -> bool {
-        let Some(place) = self.locations.get_mut(digest) else {
+        let Some(location) = self.locations.get_mut(digest) else {
             return false;
         };
-        place.used = place.used.max(now);
-        let unit = place.unit;
+        location.used = location.used.max(now);
+        let unit = location.unit;
         if let Some(held) = self.held.get_mut(&unit)
             && now > held.used
         {
@@ -203,18 +203,18 @@ impl BlobIndex {
     /// Reserves space for a file of this size. Returns the units that were evicted from the index
     /// to make room: the least recently used ones, and no more than necessary.
     pub fn reserve(&mut self, size: u64) -> Result<Vec<Unit>, Pinned> {
-        let wanted = self.used().saturating_add(room(size));
+        let wanted = self.used().saturating_add(disk_usage(size));
         let excess = wanted.saturating_sub(self.limit);
-        if excess > self.evictable_room {
-            return Err(Pinned(self.used() - self.evictable_room));
+        if excess > self.evictable_bytes {
+            return Err(Pinned(self.used() - self.evictable_bytes));
         }
-        self.reserved += room(size);
+        self.reserved += disk_usage(size);
         Ok(self.trim_to_limit())
     }
 
     /// Releases a reservation, once the file is complete or has been abandoned.
     pub fn release(&mut self, size: u64) {
-        self.reserved -= room(size);
+        self.reserved -= disk_usage(size);
     }
 
     /// Evicts unpinned units until the store is within its limit, and returns them.
@@ -264,7 +264,7 @@ impl BlobIndex {
             };
             held.pinned += 1;
             if self.evictable.remove(&(held.used, unit)) {
-                self.evictable_room -= room(held.size);
+                self.evictable_bytes -= disk_usage(held.size);
             }
         }
         self.pins.insert(id, digests);
@@ -291,14 +291,14 @@ impl BlobIndex {
             held.pinned -= 1;
             if held.pinned == 0 {
                 self.evictable.insert((held.used, unit));
-                self.evictable_room += room(held.size);
+                self.evictable_bytes += disk_usage(held.size);
             }
         }
     }
 }
 
 /// Returns the disk space that a file of this size uses, in bytes.
-fn room(size: u64) -> u64 {
+fn disk_usage(size: u64) -> u64 {
     size.max(1)
         .checked_next_multiple_of(BLOCK)
         .unwrap_or(u64::MAX)
@@ -519,15 +519,15 @@ mod tests {
                 let is_pinned = |held: &HeldUnit| held.blobs.iter().any(|digest| {
                     pins.iter().any(|(_, list)| list.contains(&digest.0[0]))
                 });
-                let taken: u64 = index.held.values().map(|held| room(held.size)).sum();
+                let taken: u64 = index.held.values().map(|held| disk_usage(held.size)).sum();
                 prop_assert_eq!(index.taken, taken);
-                prop_assert_eq!(index.reserved, reserved.iter().map(|size| room(*size)).sum::<u64>());
+                prop_assert_eq!(index.reserved, reserved.iter().map(|size| disk_usage(*size)).sum::<u64>());
                 let evictable: BTreeSet<_> = index.held.iter()
                     .filter(|(_, held)| !is_pinned(held))
                     .map(|(unit, held)| (held.used, *unit)).collect();
                 prop_assert_eq!(&index.evictable, &evictable);
-                let evictable_room: u64 = evictable.iter().map(|(_, unit)| room(index.held[unit].size)).sum();
-                prop_assert_eq!(index.evictable_room, evictable_room);
+                let evictable_bytes: u64 = evictable.iter().map(|(_, unit)| disk_usage(index.held[unit].size)).sum();
+                prop_assert_eq!(index.evictable_bytes, evictable_bytes);
                 let locations: BTreeMap<_, _> = index.held.iter()
                     .flat_map(|(unit, held)| held.blobs.iter().map(|digest| (*digest, *unit))).collect();
                 prop_assert_eq!(BTreeMap::from_iter(index.locations.iter().map(|(digest, location)| (*digest, location.unit))), locations);

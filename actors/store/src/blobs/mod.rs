@@ -134,7 +134,7 @@ pub struct BlobStore {
     index: BlobIndex,
     partial: BTreeMap<(Owner, Digest), PartialBlob>,
     /// Unpacked packs, the most recently used one last.
-    open_packs: VecDeque<(PackName, Arc<Body>)>,
+    cached_packs: VecDeque<(PackName, Arc<Body>)>,
     next_incoming: u64,
     /// When a compaction last left nothing to do.
     compacted: Option<Instant>,
@@ -196,7 +196,7 @@ pub enum Located {
     /// In a separate file.
     File {
         /// The file, which must only be read, never written or linked to. The reader must verify
-        /// it, and call [`damaged`](BlobStore::damaged) if it does not match its digest.
+        /// it, and call [`BlobStore::discard_damaged`] if it does not match its digest.
         path: PathBuf,
         /// The blob's size in bytes.
         size: u64,
@@ -285,13 +285,13 @@ impl BlobStore {
             dir,
             index,
             partial: BTreeMap::new(),
-            open_packs: VecDeque::new(),
+            cached_packs: VecDeque::new(),
             next_incoming: 0,
             compacted: None,
             _lock: lock,
         };
         let evicted = store.index.trim_to_limit();
-        store.evict(&evicted)?;
+        store.delete_files(&evicted)?;
         Ok(store)
     }
 
@@ -420,7 +420,7 @@ impl BlobStore {
             Ok(_) if Digest::from_content(&bytes) == *digest => Ok(Some(bytes)),
             Err(error) if !is_damage(&error) => Err(DiskError::at("read", &path)(error).into()),
             _ => {
-                self.damaged(digest);
+                self.discard_damaged(digest);
                 Ok(None)
             }
         }
@@ -432,10 +432,10 @@ impl BlobStore {
     /// # Errors
     /// Fails on an I/O error.
     pub fn body(&mut self, pack: PackName) -> Result<Option<Arc<Body>>, BlobError> {
-        if let Some(at) = self.open_packs.iter().position(|(name, _)| *name == pack)
-            && let Some((_, body)) = self.open_packs.remove(at)
+        if let Some(at) = self.cached_packs.iter().position(|(name, _)| *name == pack)
+            && let Some((_, body)) = self.cached_packs.remove(at)
         {
-            self.open_packs.push_back((pack, Arc::clone(&body)));
+            self.cached_packs.push_back((pack, Arc::clone(&body)));
             return Ok(Some(body));
         }
         let path = path(&self.dir, Unit::Pack(pack.0));
@@ -449,10 +449,10 @@ impl BlobStore {
             self.discard(Unit::Pack(pack.0));
             return Ok(None);
         };
-        if self.open_packs.len() >= MAX_CACHED_PACKS {
-            self.open_packs.pop_front();
+        if self.cached_packs.len() >= MAX_CACHED_PACKS {
+            self.cached_packs.pop_front();
         }
-        self.open_packs.push_back((pack, Arc::clone(&body)));
+        self.cached_packs.push_back((pack, Arc::clone(&body)));
         Ok(Some(body))
     }
 
@@ -478,7 +478,7 @@ impl BlobStore {
         match File::open(&path).and_then(|file| file.read_exact_at(&mut bytes, offset)) {
             Ok(()) => Ok(Some(Piece { bytes, total })),
             Err(error) if is_damage(&error) => {
-                self.damaged(digest);
+                self.discard_damaged(digest);
                 Ok(None)
             }
             Err(error) => Err(DiskError::at("read", &path)(error).into()),
@@ -535,7 +535,7 @@ impl BlobStore {
 
     /// Records that a [located](Self::locate) blob is gone or does not match its digest. It becomes
     /// [missing](Self::missing), along with everything else in the same file.
-    pub fn damaged(&mut self, digest: &Digest) {
+    pub fn discard_damaged(&mut self, digest: &Digest) {
         if let Some(BlobLocation { unit, .. }) = self.index.location(digest) {
             self.discard(unit);
         }
@@ -549,7 +549,7 @@ impl BlobStore {
             path.display()
         );
         self.index.remove(unit);
-        if let Err(error) = self.evict(&[unit]) {
+        if let Err(error) = self.delete_files(&[unit]) {
             log::warn!("{error}");
         }
     }
@@ -657,7 +657,7 @@ impl BlobStore {
                 limit,
                 pinned,
             })?;
-        let result = self.evict(&evicted);
+        let result = self.delete_files(&evicted);
         if result.is_err() {
             self.index.release(size);
         }
@@ -665,9 +665,9 @@ impl BlobStore {
     }
 
     /// Deletes the files of units that have been removed from the index.
-    fn evict(&mut self, units: &[Unit]) -> Result<(), BlobError> {
+    fn delete_files(&mut self, units: &[Unit]) -> Result<(), BlobError> {
         for unit in units {
-            self.open_packs
+            self.cached_packs
                 .retain(|(name, _)| Unit::Pack(name.0) != *unit);
             remove_file(&path(&self.dir, *unit))?;
         }
@@ -719,7 +719,7 @@ impl BlobStore {
                 .filter(|(used, _)| should_evict(*used, self.index.used()));
             let Some((_, unit)) = next else { return Ok(()) };
             self.index.remove(unit);
-            self.evict(&[unit])?;
+            self.delete_files(&[unit])?;
         }
     }
 
@@ -740,7 +740,7 @@ impl BlobStore {
         groups.iter().try_for_each(|group| self.rewrite(group))?;
         // Splitting a pack may increase the number of blocks used, so enforce the limit again.
         let evicted = self.index.trim_to_limit();
-        self.evict(&evicted)
+        self.delete_files(&evicted)
     }
 
     /// Replaces these packs with one pack for each day on which their blobs were last used.
@@ -777,7 +777,7 @@ impl BlobStore {
         }
         for (unit, _) in &bodies {
             self.index.remove(*unit);
-            self.evict(&[*unit])?;
+            self.delete_files(&[*unit])?;
         }
         for (incoming, unit, size, parts, used) in written {
             incoming.keep(&path(&self.dir, unit))?;

@@ -56,7 +56,7 @@ impl Search {
     /// system's.
     pub(super) fn new(environment: Vec<PathBuf>) -> Self {
         let mut system = Vec::new();
-        listed(Path::new(LOADER_CONFIG), MAX_INCLUDE_DEPTH, &mut system);
+        read_config_dirs(Path::new(LOADER_CONFIG), MAX_INCLUDE_DEPTH, &mut system);
         // Multiarch directories, for systems without a loader configuration.
         let triplet = format!("{}-linux-gnu", std::env::consts::ARCH);
         for dir in ["/lib", "/usr/lib"] {
@@ -83,11 +83,11 @@ impl Search {
     ) -> Option<Library> {
         let named = |dir: &String| (expand(dir, path), dir.contains("ORIGIN"));
         let given = |dir: &PathBuf| (dir.clone(), false);
-        let mut places = (of.rpath.iter().map(named))
+        let mut search_dirs = (of.rpath.iter().map(named))
             .chain(inherited.iter().chain(&self.environment).map(given))
             .chain(of.runpath.iter().map(named))
             .chain(self.system.iter().map(given));
-        places.find_map(|(dir, beside)| {
+        search_dirs.find_map(|(dir, beside)| {
             let path = dir.join(name);
             let object = read_library(&path, of.kind)?;
             Some(Library {
@@ -138,7 +138,7 @@ fn expand(dir: &str, path: &Path) -> PathBuf {
 
 /// Appends the directories in a loader configuration file and in the files that it includes
 /// (`include /etc/ld.so.conf.d/*.conf`).
-fn listed(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
+fn read_config_dirs(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
     let text = fs::read_to_string(list).unwrap_or_default();
     for line in text.lines() {
         let line = line.split('#').next().unwrap_or_default().trim();
@@ -148,7 +148,7 @@ fn listed(list: &Path, depth: u32, found: &mut Vec<PathBuf>) {
         {
             if depth > 0 {
                 for list in included(Path::new(pattern.trim())) {
-                    listed(&list, depth - 1, found);
+                    read_config_dirs(&list, depth - 1, found);
                 }
             }
         } else if line.starts_with('/') {
@@ -289,12 +289,12 @@ where
     };
     let dynamic = sections.dynamic_table(endian, data)?;
     for entry in &dynamic {
-        let list = || Ok::<_, object::Error>(text(dynamic.string(entry)?));
+        let value = || Ok::<_, object::Error>(text(dynamic.string(entry)?));
         let paths = |list: String| list.split(':').map(str::to_owned).collect();
         match entry.tag {
-            DT_NEEDED => object.needed.push(list()?),
-            DT_RPATH => object.rpath = paths(list()?),
-            DT_RUNPATH => object.runpath = paths(list()?),
+            DT_NEEDED => object.needed.push(value()?),
+            DT_RPATH => object.rpath = paths(value()?),
+            DT_RUNPATH => object.runpath = paths(value()?),
             _ => {}
         }
     }

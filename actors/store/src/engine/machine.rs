@@ -23,14 +23,16 @@ pub struct Machine {
 impl Machine {
     /// Inspects this machine. Reads the tables of a few libraries, which takes some milliseconds.
     pub fn detect() -> Self {
-        let own = flotilla_os::machine::program_path()
+        let this_program = flotilla_os::machine::program_path()
             .ok()
             .and_then(|path| read_elf(&path).ok().flatten());
         let search = Search::new(Vec::new());
         let defined = |name: &str| {
             Some((
                 name.to_owned(),
-                search.find_in_system(name, own.as_ref()?.kind)?.defined,
+                search
+                    .find_in_system(name, this_program.as_ref()?.kind)?
+                    .defined,
             ))
         };
         Self::new(LIBRARIES.into_iter().filter_map(defined), level())
@@ -47,7 +49,7 @@ impl Machine {
 
     /// Describes the first requirement of these programs that this machine does not meet. Returns
     /// `None` if nothing is known to be missing.
-    pub fn lacks(&self, native: &Native) -> Option<String> {
+    pub fn unmet_requirement(&self, native: &Native) -> Option<String> {
         if self.level > 0 && native.level > self.level {
             let needs = native.level;
             let has = self.level;
@@ -58,10 +60,10 @@ impl Machine {
         native
             .versions
             .iter()
-            .find_map(|version| self.lacks_version(version))
+            .find_map(|version| self.unmet_version(version))
     }
 
-    fn lacks_version(&self, Version { library, name }: &Version) -> Option<String> {
+    fn unmet_version(&self, Version { library, name }: &Version) -> Option<String> {
         let defined = self.libraries.get(library)?;
         if defined.contains(name) {
             return None;

@@ -128,16 +128,16 @@ pub fn requirements(
             }
             sent.insert(name.clone());
             let Library {
-                path: place,
+                path: library_path,
                 object: library,
                 beside,
             } = library;
             // A library that the engine finds next to itself is sent with the rest of that
             // directory anyway.
-            if !(beside && is_in(&place, &dirs)) {
-                found.libraries.insert(name.clone(), place.clone());
+            if !(beside && is_in(&library_path, &dirs)) {
+                found.libraries.insert(name.clone(), library_path.clone());
             }
-            open.push((place, library, passed_on(&inherited, &path, &object)));
+            open.push((library_path, library, passed_on(&inherited, &path, &object)));
         }
     }
     // Libraries that are sent satisfy their own version requirements.
@@ -203,14 +203,14 @@ pub fn with_files_beside(program: &Path) -> Vec<PathBuf> {
         .into_iter()
         .flatten()
         .flatten()
-        .filter(|entry| is_loaded(&entry.file_name().to_string_lossy()));
+        .filter(|entry| is_companion_file(&entry.file_name().to_string_lossy()));
     loaded
         .map(|entry| entry.path())
         .chain([program.to_owned()])
         .collect()
 }
 
-fn is_loaded(name: &str) -> bool {
+fn is_companion_file(name: &str) -> bool {
     let without_version = name.trim_end_matches(|char: char| char == '.' || char.is_ascii_digit());
     name.ends_with(".bin") || name.ends_with(".dat") || without_version.ends_with(".so")
 }

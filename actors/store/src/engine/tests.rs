@@ -223,13 +223,13 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
         level: found.level,
         ..Native::here()
     };
-    assert_eq!(host.lacks(&native), None);
+    assert_eq!(host.unmet_requirement(&native), None);
     let later = Version {
         library: "libc.so.6".into(),
         name: "GLIBC_2.999".into(),
     };
     let lack = host
-        .lacks(&Native {
+        .unmet_requirement(&Native {
             versions: vec![later],
             ..Native::here()
         })
@@ -243,7 +243,7 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
         name: "GLIBC_ABI_NEVER".into(),
     };
     let lack = host
-        .lacks(&Native {
+        .unmet_requirement(&Native {
             versions: vec![unnumbered],
             ..Native::here()
         })

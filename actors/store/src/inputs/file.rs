@@ -68,14 +68,14 @@ pub(super) struct Content {
 
 /// Reads a file through a buffer of [`BUFFER`] bytes, and computes its digest.
 pub(super) fn digest(location: Location<'_>, buffer: &mut [u8]) -> Result<Content, ScanError> {
-    digest_watched(location, buffer, || {})
+    digest_with_hook(location, buffer, || {})
 }
 
-/// Reads a file and computes its digest; calls `watch` after every read.
-fn digest_watched(
+/// Reads a file and computes its digest; calls `after_read` after every read.
+fn digest_with_hook(
     location: Location<'_>,
     buffer: &mut [u8],
-    mut watch: impl FnMut(),
+    mut after_read: impl FnMut(),
 ) -> Result<Content, ScanError> {
     let path = location.path;
     let mut attempt = || -> io::Result<Option<Content>> {
@@ -95,7 +95,7 @@ fn digest_watched(
             hasher.update(&buffer[..count]);
             size += count as u64;
             last = count;
-            watch();
+            after_read();
             // The file is growing, possibly faster than it can be read.
             if size > before.size {
                 return Ok(None);
@@ -120,7 +120,7 @@ fn digest_watched(
             return Ok(read);
         }
     }
-    Err(ScanError::Changes(path.to_owned()))
+    Err(ScanError::ChangedWhileRead(path.to_owned()))
 }
 
 #[cfg(test)]
@@ -146,7 +146,7 @@ mod tests {
             fs::write(&path, vec![b'x'; 3 * BUFFER]).unwrap();
             let mut left = changes;
             let mut reads = 0;
-            let result = digest_watched(Location::new(&path), &mut vec![0; BUFFER], || {
+            let result = digest_with_hook(Location::new(&path), &mut vec![0; BUFFER], || {
                 reads += 1;
                 // Once per attempt: the fourth read of each attempt finds more than was there.
                 if left > 0 && reads % 4 == 1 {
@@ -161,7 +161,7 @@ mod tests {
                     assert_eq!(stat.size, (3 * BUFFER + changes) as u64);
                 }
                 Err(error) => {
-                    assert!(matches!(error, ScanError::Changes(_)), "{error}");
+                    assert!(matches!(error, ScanError::ChangedWhileRead(_)), "{error}");
                     assert!(changes >= 3);
                 }
             }
@@ -184,7 +184,7 @@ mod tests {
             fs::write(&path, vec![b'x'; 2 * BUFFER]).unwrap();
             let mut changed = false;
             let Content { digest, .. } =
-                digest_watched(Location::new(&path), &mut vec![0; BUFFER], || {
+                digest_with_hook(Location::new(&path), &mut vec![0; BUFFER], || {
                     if !changed {
                         changed = true;
                         // Repeat until the metadata differs: the steps of file times are

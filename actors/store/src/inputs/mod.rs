@@ -78,28 +78,32 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         .map_err(ScanError::io(&*selection.root))?;
     let base = Base {
         root: root.clone(),
-        place: PathBuf::new(),
+        tree_path: PathBuf::new(),
         is_placed: false,
     };
     let mut starts = Vec::new();
-    for place in outermost(&selection.chosen)? {
+    for tree_path in outermost(&selection.chosen)? {
         starts.push(Start {
-            path: root.join(&place),
-            place,
+            path: root.join(&tree_path),
+            tree_path,
             base: base.clone(),
         });
     }
     let mut unsent = UnsentInputs::default();
     for Placed { source, place } in &selection.placed {
-        let place = confined(place)?;
+        let tree_path = confined(place)?;
         let path = source.real_path().map_err(ScanError::io(source))?;
         let base = Base {
             root: path.clone(),
-            place: place.clone(),
+            tree_path: tree_path.clone(),
             is_placed: true,
         };
-        unsent.placed.push(place.clone());
-        starts.push(Start { path, place, base });
+        unsent.placed.push(tree_path.clone());
+        starts.push(Start {
+            path,
+            tree_path,
+            base,
+        });
     }
     // The walk does not follow links, so only the path to a starting point can lead outside the
     // root.
@@ -117,7 +121,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let mut found = Vec::new();
     let mut links = Vec::new();
     for directory in walk(&starts, cache, withheld)? {
-        leaves.push((directory.place, directory.leaves));
+        leaves.push((directory.tree_path, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);
         unsent.reasons.extend(directory.unsent);
@@ -135,8 +139,8 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
 
     let directories = || {
         let mut builder = Builder::default();
-        for (place, leaves) in leaves {
-            builder.insert(&place, leaves)?;
+        for (tree_path, leaves) in leaves {
+            builder.insert(&tree_path, leaves)?;
         }
         builder.finish()
     };
@@ -250,7 +254,7 @@ pub enum ScanError {
     Outside(PathBuf),
     /// A link that another machine cannot follow.
     #[error("cannot send {}: it links to {}, which is outside {}", path.display(), target.display(), root.display())]
-    Leaves {
+    LinkEscapes {
         /// The link.
         path: PathBuf,
         /// The link's target.
@@ -263,7 +267,7 @@ pub enum ScanError {
     Special(PathBuf),
     /// The file is being written, for example by a build that is still in progress.
     #[error("cannot send {}: it changed while it was being read", .0.display())]
-    Changes(PathBuf),
+    ChangedWhileRead(PathBuf),
     /// Two different entries have the same place.
     #[error("cannot send {}: another input has the same path", .0.display())]
     Conflict(PathBuf),

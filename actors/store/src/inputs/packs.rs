@@ -21,7 +21,7 @@ use super::tree::{Source, Tree};
 #[derive(Debug)]
 pub struct Packs<'a> {
     tree: &'a Tree,
-    ahead: vec::IntoIter<Digest>,
+    remaining: vec::IntoIter<Digest>,
     /// A partially sent blob.
     partial: Option<PartialBlob<'a>>,
     packer: Packer,
@@ -75,18 +75,18 @@ impl<'a> Packs<'a> {
     pub fn new(tree: &'a Tree, asked: impl IntoIterator<Item = Digest>) -> Result<Self, SendError> {
         let mut order = Vec::new();
         for digest in asked {
-            let place = tree.files.get(&digest).map(|source| source.order);
-            if place.is_none() && !tree.directories.contains_key(&digest) {
+            let scan_order = tree.files.get(&digest).map(|source| source.order);
+            if scan_order.is_none() && !tree.directories.contains_key(&digest) {
                 return Err(SendError::NotInTree(digest));
             }
-            order.push((place, digest));
+            order.push((scan_order, digest));
         }
         order.sort_unstable();
         order.dedup();
         let order: Vec<_> = order.into_iter().map(|(_, digest)| digest).collect();
         Ok(Self {
             tree,
-            ahead: order.into_iter(),
+            remaining: order.into_iter(),
             partial: None,
             packer: Packer::new()?,
             piece: Vec::new(),
@@ -130,7 +130,7 @@ impl<'a> Packs<'a> {
         if self.partial.is_some() {
             return Ok(self.partial.take());
         }
-        let Some(digest) = self.ahead.next() else {
+        let Some(digest) = self.remaining.next() else {
             return Ok(None);
         };
         let content = match self.tree.directories.get(&digest) {

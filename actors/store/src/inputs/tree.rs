@@ -113,18 +113,18 @@ impl Builder {
     /// Adds a directory, with these files and links in it. The same entry may be added twice.
     pub(super) fn insert(
         &mut self,
-        place: &Path,
+        tree_path: &Path,
         leaves: Vec<(Name, EntryKind)>,
     ) -> Result<(), ScanError> {
         let mut at = self;
-        for name in names(place)? {
+        for name in names(tree_path)? {
             match at
                 .0
                 .entry(name)
                 .or_insert_with(|| BuilderNode::Directory(Self::default()))
             {
                 BuilderNode::Directory(inner) => at = inner,
-                BuilderNode::Leaf(_) => return Err(ScanError::Conflict(place.to_owned())),
+                BuilderNode::Leaf(_) => return Err(ScanError::Conflict(tree_path.to_owned())),
             }
         }
         // Fast path for the usual case: collecting is much faster than inserting one by one.
@@ -143,7 +143,9 @@ impl Builder {
             {
                 BuilderNode::Leaf(there) if *there == leaf => {}
                 _ => {
-                    return Err(ScanError::Conflict(place.join(os_string(name.as_bytes()))));
+                    return Err(ScanError::Conflict(
+                        tree_path.join(os_string(name.as_bytes())),
+                    ));
                 }
             }
         }
@@ -159,7 +161,7 @@ impl Builder {
 
     fn fold(
         self,
-        place: &Path,
+        tree_path: &Path,
         blobs: &mut BTreeMap<Digest, Vec<u8>>,
     ) -> Result<Digest, ScanError> {
         let mut entries = Vec::with_capacity(self.0.len());
@@ -167,16 +169,16 @@ impl Builder {
             let node = match child {
                 BuilderNode::Leaf(node) => node,
                 BuilderNode::Directory(inner) => {
-                    let place = place.join(os_string(name.as_bytes()));
+                    let tree_path = tree_path.join(os_string(name.as_bytes()));
                     EntryKind::Directory {
-                        digest: inner.fold(&place, blobs)?,
+                        digest: inner.fold(&tree_path, blobs)?,
                     }
                 }
             };
             entries.push(DirectoryEntry { name, node });
         }
         let directory = Directory::new(entries).map_err(|source| ScanError::Directory {
-            path: place.to_owned(),
+            path: tree_path.to_owned(),
             source,
         })?;
         let blob = directory.encode();
@@ -187,12 +189,12 @@ impl Builder {
 }
 
 /// Returns the names on the path from the root to a place.
-fn names(place: &Path) -> Result<Vec<Name>, ScanError> {
+fn names(tree_path: &Path) -> Result<Vec<Name>, ScanError> {
     let invalid = |source| ScanError::Name {
-        path: place.to_owned(),
+        path: tree_path.to_owned(),
         source,
     };
-    confined(place)?
+    confined(tree_path)?
         .iter()
         .map(|name| Name::new(name.as_encoded_bytes()).map_err(invalid))
         .collect()
@@ -219,16 +221,23 @@ impl UnsentInputs {
     }
 
     /// Returns why this place, or a symlink among its ancestors, was excluded.
-    pub(super) fn reason(&self, place: &Path) -> Option<&str> {
-        let reason = place
+    pub(super) fn reason(&self, tree_path: &Path) -> Option<&str> {
+        let reason = tree_path
             .ancestors()
             .find_map(|above| self.reasons.get(above))?;
-        (!self.placed.iter().any(|placed| place.starts_with(placed))).then_some(reason)
+        (!self
+            .placed
+            .iter()
+            .any(|placed| tree_path.starts_with(placed)))
+        .then_some(reason)
     }
 
     /// Returns a one-line notice for the user, if anything was excluded.
     pub fn notice(&self) -> Option<String> {
-        let mut reasons = self.reasons.keys().filter_map(|place| self.reason(place));
+        let mut reasons = self
+            .reasons
+            .keys()
+            .filter_map(|tree_path| self.reason(tree_path));
         let first = reasons.next()?;
         Some(match reasons.count() {
             0 => format!("{first}; tests that use it will not run on peers"),

@@ -36,7 +36,7 @@ const BLOCK: usize = 4 << 20;
 pub(super) struct Start {
     pub path: PathBuf,
     /// The place in the tree.
-    pub place: PathBuf,
+    pub tree_path: PathBuf,
     pub base: Base,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Start {
 #[derive(Clone)]
 pub(super) struct Base {
     pub root: PathBuf,
-    pub place: PathBuf,
+    pub tree_path: PathBuf,
     /// Whether it is [`Placed`](super::Placed), in which case all of it must be sent, because every
     /// test needs the engine.
     pub is_placed: bool,
@@ -55,7 +55,7 @@ pub(super) struct Base {
 #[derive(Default)]
 pub(super) struct FoundDirectory {
     /// The place in the tree.
-    pub place: PathBuf,
+    pub tree_path: PathBuf,
     /// The files and symlinks, as tree entries.
     pub leaves: Vec<(Name, EntryKind)>,
     pub files: Vec<FoundFile>,
@@ -123,18 +123,26 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn start<'s>(&'s self, Start { path, place, base }: &'s Start, scope: &Scope<'s>) {
+    fn start<'s>(
+        &'s self,
+        Start {
+            path,
+            tree_path,
+            base,
+        }: &'s Start,
+        scope: &Scope<'s>,
+    ) {
         let found = match (
             fs::symlink_metadata(path),
-            place.parent().zip(place.file_name()),
+            tree_path.parent().zip(tree_path.file_name()),
         ) {
             (Ok(meta), _) if meta.is_dir() => {
-                self.directory(path, place, base, scope);
+                self.directory(path, tree_path, base, scope);
                 return;
             }
             (Ok(meta), Some((parent, name))) => {
                 let mut found = FoundDirectory {
-                    place: parent.into(),
+                    tree_path: parent.into(),
                     ..FoundDirectory::default()
                 };
                 self.add(
@@ -146,39 +154,39 @@ impl Walk<'_> {
                 )
                 .map(|()| found)
             }
-            (Ok(_), None) => Err(ScanError::Outside(place.clone())),
+            (Ok(_), None) => Err(ScanError::Outside(tree_path.clone())),
             (Err(error), _) => Err(ScanError::io(path)(error)),
         };
-        self.keep((place.clone(), PathBuf::new()), found);
+        self.keep((tree_path.clone(), PathBuf::new()), found);
     }
 
     /// Lists a directory. Its entries are processed as separate tasks, so that stack usage does not
     /// grow with the depth of the tree.
-    fn directory<'s>(&'s self, path: &Path, place: &Path, base: &'s Base, scope: &Scope<'s>) {
+    fn directory<'s>(&'s self, path: &Path, tree_path: &Path, base: &'s Base, scope: &Scope<'s>) {
         if fs::metadata(path).is_ok_and(|meta| self.is_withheld(&FileStamp::from(&meta))) {
             return;
         }
         let empty = || FoundDirectory {
-            place: place.into(),
+            tree_path: tree_path.into(),
             ..FoundDirectory::default()
         };
         let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
             Err(error) => {
                 self.keep(
-                    (place.into(), PathBuf::new()),
+                    (tree_path.into(), PathBuf::new()),
                     Err(ScanError::io(path)(error)),
                 );
                 return;
             }
         };
         if others.is_empty() {
-            self.keep((place.into(), PathBuf::new()), Ok(empty()));
+            self.keep((tree_path.into(), PathBuf::new()), Ok(empty()));
         }
         while !others.is_empty() {
             let some = others.split_off(others.len().saturating_sub(ENTRIES_PER_TASK));
             let position = (
-                place.to_owned(),
+                tree_path.to_owned(),
                 some.first()
                     .map(|(name, _)| name.into())
                     .unwrap_or_default(),
@@ -189,8 +197,8 @@ impl Walk<'_> {
         }
         for (name, _) in directories {
             let path = path.join(&name);
-            let place = place.join(&name);
-            scope.spawn(move |scope| self.directory(&path, &place, base, scope));
+            let tree_path = tree_path.join(&name);
+            scope.spawn(move |scope| self.directory(&path, &tree_path, base, scope));
         }
     }
 
@@ -236,7 +244,7 @@ impl Walk<'_> {
         base: &Base,
     ) -> Result<(), ScanError> {
         let path = location.path;
-        let place = || to.place.join(name);
+        let tree_path = || to.tree_path.join(name);
         let leaf = if kind.is_file() {
             let found = self.file(location)?;
             let ScannedFile { digest, stat, .. } = found.file;
@@ -250,10 +258,12 @@ impl Walk<'_> {
                 mode: FileMode::from_stat(stat.mode),
             })
         } else if kind.is_symlink() {
-            let place = place();
+            let tree_path = tree_path();
             let target = link_target(
                 &base.root,
-                place.strip_prefix(&base.place).unwrap_or(&place),
+                tree_path
+                    .strip_prefix(&base.tree_path)
+                    .unwrap_or(&tree_path),
                 path,
             );
             target
@@ -266,13 +276,15 @@ impl Walk<'_> {
             Ok(leaf) => {
                 let name =
                     Name::new(name.as_encoded_bytes()).map_err(|source| ScanError::Name {
-                        path: place(),
+                        path: tree_path(),
                         source,
                     })?;
                 to.leaves.push((name, leaf));
             }
-            Err(error @ (ScanError::Leaves { .. } | ScanError::Special(_))) if !base.is_placed => {
-                to.unsent.push((place(), error.to_string()));
+            Err(error @ (ScanError::LinkEscapes { .. } | ScanError::Special(_)))
+                if !base.is_placed =>
+            {
+                to.unsent.push((tree_path(), error.to_string()));
             }
             Err(error) => return Err(error),
         }
@@ -291,13 +303,13 @@ impl Walk<'_> {
         let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
         let buffer = &mut block[..BUFFER];
 
-        let known = self.known(location, began);
-        let read = known.is_none();
+        let cached = self.cached(location, began);
+        let read = cached.is_none();
         let Content {
             digest,
             stat,
             is_in_buffer,
-        } = match known {
+        } = match cached {
             Some(content) => content,
             None => file::digest(location, buffer)?,
         };
@@ -323,7 +335,7 @@ impl Walk<'_> {
 
     /// Looks a file up in the cache. Errors are ignored here, since reading the file will hit them
     /// again.
-    fn known(&self, location: Location<'_>, began: i64) -> Option<Content> {
+    fn cached(&self, location: Location<'_>, began: i64) -> Option<Content> {
         let stat = location
             .stat()
             .ok()?
@@ -350,15 +362,15 @@ fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
     Ok(entries)
 }
 
-/// Returns the target of the link at `path`, which has the place `place` below `root`. `root` must
+/// Returns the target of the link at `path`, which is at `tree_path` below `root`. `root` must
 /// not contain links.
 ///
 /// A target that lexically stays inside the root is kept unchanged, even if it is dangling. Any
 /// other target, such as an absolute one, is accepted if it resolves to something inside the root,
 /// and is rewritten as the shortest relative path.
-fn link_target(root: &Path, place: &Path, path: &Path) -> Result<Target, ScanError> {
+fn link_target(root: &Path, tree_path: &Path, path: &Path) -> Result<Target, ScanError> {
     let text = fs::read_link(path).map_err(ScanError::io(path))?;
-    let depth = place.components().count().saturating_sub(1);
+    let depth = tree_path.components().count().saturating_sub(1);
     if let Ok(target) = Target::new(text.as_os_str().as_encoded_bytes())
         && target.levels_up() <= depth
     {
@@ -366,12 +378,12 @@ fn link_target(root: &Path, place: &Path, path: &Path) -> Result<Target, ScanErr
     }
     let inside = path.real_path().ok().and_then(|real| {
         let inside = relative(
-            place.parent().unwrap_or(Path::new("")),
+            tree_path.parent().unwrap_or(Path::new("")),
             real.strip_prefix(root).ok()?,
         );
         Target::new(&inside).ok()
     });
-    inside.ok_or_else(|| ScanError::Leaves {
+    inside.ok_or_else(|| ScanError::LinkEscapes {
         path: path.to_owned(),
         target: text,
         root: root.to_owned(),

@@ -102,7 +102,7 @@ impl WatchedFile {
     /// caching the result. The current executable is only read on demand, since it remains
     /// accessible even if its file is replaced.
     pub fn read_original(&self, cache: &mut StatCache) {
-        if self.own_program().is_some() {
+        if self.open_if_current_exe().is_some() {
             return;
         }
         self.original.get_or_init(|| {
@@ -203,7 +203,7 @@ impl WatchedFile {
 
     /// Opens the original content if it is the current executable, which may have been unlinked
     /// since.
-    fn own_program(&self) -> Option<fs::File> {
+    fn open_if_current_exe(&self) -> Option<fs::File> {
         let program = fs::File::open(flotilla_os::machine::own_program()).ok()?;
         self.is_unwritten(FileStamp::from(&program.metadata().ok()?))
             .then_some(program)
@@ -218,7 +218,7 @@ impl WatchedFile {
     }
 
     fn read_if_unwritten(&self) -> Option<Digest> {
-        if let Some(program) = self.own_program() {
+        if let Some(program) = self.open_if_current_exe() {
             return digest_of(program).ok();
         }
         let read = self.read().inspect_err(|error| log::debug!("{error}"));

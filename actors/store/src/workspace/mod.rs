@@ -26,7 +26,7 @@
 //!
 //! **A failing disk** can corrupt a file without changing its stamp at any time. Reading every file
 //! for each job would delay its first test, so this is only done for a
-//! [suspect](Workspace::suspect) workspace.
+//! [suspect](Workspace::mark_suspect) workspace.
 //!
 //! Everything here blocks, so it must not be called on an arbiter thread.
 
@@ -91,7 +91,7 @@ pub enum WorkspaceError {
 /// How many times the file system clock is polled, at 1 ms intervals. Its granularity is 1 to 10
 /// ms.
 const CLOCK_CHECKS: u32 = 50;
-/// The file that exists while a workspace is [suspected](Workspace::suspect).
+/// The file that exists while a workspace is [suspected](Workspace::mark_suspect).
 const SUSPECT: &str = "suspect";
 /// The file with the size of a workspace.
 const SIZE: &str = "size";
@@ -160,7 +160,7 @@ impl Workspace {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn suspect(root: &Path) -> Result<(), WorkspaceError> {
+    pub fn mark_suspect(root: &Path) -> Result<(), WorkspaceError> {
         let path = root.with_file_name(SUSPECT);
         match File::create_new(&path) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
@@ -211,8 +211,8 @@ impl Workspace {
         Ok(update)
     }
 
-    /// Writes the remaining files (those not covered by [`take`](WorkspaceUpdate::take)) from the
-    /// store. Tests may then run, even before the state is [saved](Self::save).
+    /// Writes the remaining files (those not covered by [`WorkspaceUpdate::write_from_pack`]) from
+    /// the store. Tests may then run, even before the state is [saved](Self::save).
     ///
     /// # Errors
     /// [`WorkspaceError::Missing`] lists all blobs that the store lacks. After any error, the state
@@ -222,7 +222,7 @@ impl Workspace {
         mut update: WorkspaceUpdate,
         store: &mut BlobStore,
     ) -> Result<Updated, WorkspaceError> {
-        let rest = update.rest(store);
+        let rest = update.write_remaining(store);
         let updated = self.settle(update)?;
         let missing = rest?;
         if missing.is_empty() {
@@ -410,7 +410,7 @@ pub fn verify_workspaces(work: &Path) -> Result<Findings, WorkspaceError> {
         findings.files += state.0.values().map(Files::len).sum::<usize>();
         let damaged = drop_damaged(&root, &mut state);
         if !damaged.is_empty() {
-            Workspace::suspect(&path)?;
+            Workspace::mark_suspect(&path)?;
         }
         findings
             .damaged

@@ -370,7 +370,8 @@ fn what_the_store_lacks_is_named_and_nothing_is_undone() {
     // The directories are sent again, in another pack than these two blobs, which stay missing.
     let tree = peer.send();
     let gone: Vec<Digest> = [&b"new a"[..], b"more"].map(Digest::from_content).into();
-    gone.iter().for_each(|digest| peer.store.damaged(digest));
+    gone.iter()
+        .for_each(|digest| peer.store.discard_damaged(digest));
     let directories = peer.store.missing(tree.directories.keys().copied());
     peer.ship(&tree, directories);
     let mut expected = gone;
@@ -380,7 +381,7 @@ fn what_the_store_lacks_is_named_and_nothing_is_undone() {
     assert_eq!(peer.update(), counts(2, 2, 9, 0));
     // A missing directory is reported as well.
     let gone = peer.send().root;
-    peer.store.damaged(&gone);
+    peer.store.discard_damaged(&gone);
     assert!(
         matches!(peer.update_to(gone), Err(WorkspaceError::Missing(list)) if list.contains(&gone))
     );
@@ -411,7 +412,7 @@ fn a_damaged_pack_is_not_laid_out() {
     let tree = peer.send();
     // The directories are sent first, so that the files are in another pack.
     let files: Vec<_> = tree.files.keys().copied().collect();
-    peer.store.damaged(&files[0]);
+    peer.store.discard_damaged(&files[0]);
     peer.ship(&tree, tree.directories.keys().copied().collect());
     peer.ship(&tree, files.clone());
     let mut peer = peer.restart();
@@ -452,7 +453,7 @@ fn files_are_laid_out_while_their_blobs_come_and_what_came_is_known_after_a_brea
         let pack = pack.unwrap();
         let unpacked = pack.unpack().unwrap();
         peer.store.put(Owner(0), &pack, &unpacked).unwrap();
-        update.take(&unpacked).unwrap();
+        update.write_from_pack(&unpacked).unwrap();
     }
     assert_eq!(fs::read_to_string(peer.at("test/a.js")).unwrap(), "aa");
     assert!(

@@ -50,16 +50,16 @@ pub struct WorkspaceUpdate {
     trash: Trash,
     state: FileTable,
     updated: Updated,
-    /// The places of the files that must still be written, by blob.
-    wanted: HashMap<Digest, Vec<FilePlace>>,
+    /// The positions of the files that must still be written, by blob.
+    wanted: HashMap<Digest, Vec<FilePosition>>,
     share_blocks: AtomicBool,
     /// The user and group id of files and directories, if not those of this process.
     owner: Option<u32>,
 }
 
-/// The place of a file: the index of its directory in the tree, and of its entry in that directory.
+/// The position of a file: the indices of its directory in the tree and of its entry there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct FilePlace {
+struct FilePosition {
     directory: usize,
     entry: usize,
 }
@@ -67,7 +67,7 @@ struct FilePlace {
 /// A file that will be written.
 #[derive(Clone, Copy, Debug)]
 struct FileToWrite<'a> {
-    at: FilePlace,
+    at: FilePosition,
     digest: Digest,
     content: FileContent<'a>,
 }
@@ -136,7 +136,7 @@ impl WorkspaceUpdate {
     ///
     /// # Errors
     /// [`WorkspaceError`] if a file cannot be written.
-    pub fn take(&mut self, unpacked: &Unpacked) -> Result<(), WorkspaceError> {
+    pub fn write_from_pack(&mut self, unpacked: &Unpacked) -> Result<(), WorkspaceError> {
         let whole = unpacked.parts().filter(PackPart::is_whole);
         self.write(whole.map(|part| (part.digest, FileContent::Bytes(part.bytes))))?;
         Ok(())
@@ -144,19 +144,22 @@ impl WorkspaceUpdate {
 
     /// Writes the remaining files from the store. Returns the digests of the blobs that the store
     /// lacks, sorted.
-    pub(super) fn rest(&mut self, store: &mut BlobStore) -> Result<Vec<Digest>, WorkspaceError> {
+    pub(super) fn write_remaining(
+        &mut self,
+        store: &mut BlobStore,
+    ) -> Result<Vec<Digest>, WorkspaceError> {
         // First locate every blob without reading it, so that missing ones can be requested before
         // anything is copied.
         let mut missing = Vec::new();
         let mut files = Vec::new();
         let mut packs: BTreeMap<PackName, Vec<Digest>> = BTreeMap::new();
-        for (digest, places) in &self.wanted {
+        for (digest, positions) in &self.wanted {
             let Some(located) = store.locate(digest) else {
                 missing.push(*digest);
                 continue;
             };
             let actual = located.size();
-            let mut claims = places.iter().filter_map(|at| size(self.entry(*at)));
+            let mut claims = positions.iter().filter_map(|at| size(self.entry(*at)));
             if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
                 // Either the tree is wrong or the file is damaged. Check which, so that a bad tree
                 // cannot evict a blob that other clients need.
@@ -195,7 +198,7 @@ impl WorkspaceUpdate {
             .iter()
             .map(|(digest, path, size)| (*digest, FileContent::Blob { path, size: *size }));
         for digest in self.write(blobs)? {
-            store.damaged(&digest);
+            store.discard_damaged(&digest);
             missing.push(digest);
         }
         missing.sort_unstable();
@@ -217,27 +220,35 @@ impl WorkspaceUpdate {
             owner,
             ..
         } = self;
-        let failed =
-            |place, error: Errno| DiskError::at("update", &shown(root_path, place, b""))(error);
+        let failed = |tree_directory, error: Errno| {
+            DiskError::at("update", &shown(root_path, tree_directory, b""))(error)
+        };
         // Run in parallel: a job's first test waits for this, and it takes one system call per
         // file.
         let found: Vec<_> = (tree.directories.par_iter())
-            .map(|place| Differences::find(root, place, before.0.get(&place.path), *owner))
+            .map(|tree_directory| {
+                Differences::find(
+                    root,
+                    tree_directory,
+                    before.0.get(&tree_directory.path),
+                    *owner,
+                )
+            })
             .collect();
-        for (directory, (place, found)) in tree.directories.iter().zip(found).enumerate() {
-            let found = found.map_err(|error| failed(place, error))?;
+        for (directory, (tree_directory, found)) in tree.directories.iter().zip(found).enumerate() {
+            let found = found.map_err(|error| failed(tree_directory, error))?;
             updated.removed += found
-                .clear(root, place, trash)
-                .map_err(|error| failed(place, error))?;
+                .apply(root, tree_directory, trash)
+                .map_err(|error| failed(tree_directory, error))?;
             updated.kept += found.kept.len() as u64;
             for (entry, digest) in found.missing {
                 wanted
                     .entry(digest)
                     .or_default()
-                    .push(FilePlace { directory, entry });
+                    .push(FilePosition { directory, entry });
             }
             if !found.kept.is_empty() {
-                state.0.insert(place.path.clone(), found.kept);
+                state.0.insert(tree_directory.path.clone(), found.kept);
             }
         }
         Ok(())
@@ -254,14 +265,15 @@ impl WorkspaceUpdate {
         } = self;
         // The ancestors of the current directory. The tree lists each directory after its parent.
         let mut ancestors: Vec<OwnedFd> = Vec::new();
-        for place in &tree.directories {
-            ancestors.truncate(place.depth);
-            let failed =
-                |error: Errno| DiskError::at("update", &shown(root_path, place, b""))(error);
+        for tree_directory in &tree.directories {
+            ancestors.truncate(tree_directory.depth);
+            let failed = |error: Errno| {
+                DiskError::at("update", &shown(root_path, tree_directory, b""))(error)
+            };
             let opened = match ancestors.last() {
                 None => root.try_clone().map_err(DiskError::at("open", root_path))?,
                 Some(parent) => {
-                    let name = place
+                    let name = tree_directory
                         .path
                         .rsplit(|byte| *byte == b'/')
                         .next()
@@ -329,8 +341,8 @@ impl WorkspaceUpdate {
 
     /// Writes one or more files of one directory. Returns a result for each.
     fn write_some(&self, files: &[FileToWrite<'_>]) -> Vec<Result<Written, DiskError>> {
-        let place = &self.tree.directories[files[0].at.directory];
-        let directory = confined::open_path(&self.root, &place.path);
+        let tree_directory = &self.tree.directories[files[0].at.directory];
+        let directory = confined::open_path(&self.root, &tree_directory.path);
         let write = |file: &FileToWrite<'_>| {
             let entry = self.entry(file.at);
             let written = match &directory {
@@ -340,15 +352,15 @@ impl WorkspaceUpdate {
             written.map_err(|error| {
                 DiskError::at(
                     "write",
-                    &shown(&self.root_path, place, entry.name.as_bytes()),
+                    &shown(&self.root_path, tree_directory, entry.name.as_bytes()),
                 )(error)
             })
         };
         files.iter().map(write).collect()
     }
 
-    /// Returns a file's entry. Every `FilePlace` comes from this tree, so the indices are valid.
-    fn entry(&self, at: FilePlace) -> &DirectoryEntry {
+    /// Returns a file's entry. Every `FilePosition` comes from this tree, so the indices are valid.
+    fn entry(&self, at: FilePosition) -> &DirectoryEntry {
         &self.tree.directories[at.directory].directory.entries()[at.entry]
     }
 }
@@ -436,14 +448,14 @@ impl Differences {
     /// to it. This is read-only, so directories can be compared in parallel.
     pub fn find(
         root: &OwnedFd,
-        place: &InventoryDirectory,
+        tree_directory: &InventoryDirectory,
         before: Option<&Files>,
         owner: Option<u32>,
     ) -> Result<Self, Errno> {
-        let opened = confined::peek_path(root, &place.path)?;
+        let opened = confined::peek_path(root, &tree_directory.path)?;
         let (names, surplus): (Vec<_>, Vec<_>) = confined::names(&opened)?
             .into_iter()
-            .partition(|name| place.directory.get(name).is_some());
+            .partition(|name| tree_directory.directory.get(name).is_some());
         let mut found = Self {
             surplus,
             ..Self::default()
@@ -451,7 +463,7 @@ impl Differences {
         let mut kept = Vec::new();
         // The names and the tree's entries are both sorted, so they can be matched in one pass.
         let mut names = names.into_iter().peekable();
-        for (at, entry) in place.directory.entries().iter().enumerate() {
+        for (at, entry) in tree_directory.directory.entries().iter().enumerate() {
             let name = names.next_if(|name| name == entry.name.as_bytes());
             let EntryKind::File { digest, mode, .. } = entry.node else {
                 continue;
@@ -481,13 +493,13 @@ impl Differences {
 
     /// Removes what is outdated or surplus, and creates the links. Returns the number of entries
     /// that were removed, not counting those that files will replace.
-    pub fn clear(
+    pub fn apply(
         &self,
         root: &OwnedFd,
-        place: &InventoryDirectory,
+        tree_directory: &InventoryDirectory,
         trash: &mut Trash,
     ) -> Result<u64, Errno> {
-        let links: Vec<_> = (place.directory.entries().iter())
+        let links: Vec<_> = (tree_directory.directory.entries().iter())
             .filter_map(|entry| match &entry.node {
                 EntryKind::Symlink { target } => Some((entry.name.as_bytes(), target)),
                 _ => None,
@@ -496,7 +508,7 @@ impl Differences {
         if links.is_empty() && self.surplus.is_empty() && self.outdated.is_empty() {
             return Ok(0);
         }
-        let opened = confined::open_path(root, &place.path)?;
+        let opened = confined::open_path(root, &tree_directory.path)?;
         for name in self.surplus.iter().chain(&self.outdated) {
             trash.take(opened.as_fd(), name)?;
         }

@@ -70,7 +70,7 @@ impl OutputForwarder {
     }
 
     fn write(&self, to: PrintedTo, bytes: &[u8]) {
-        let broken = self.github.as_ref().map(|[stdout, stderr]| {
+        let neutralised = self.github.as_ref().map(|[stdout, stderr]| {
             let stream = if to == PrintedTo::Stdout {
                 stdout
             } else {
@@ -78,7 +78,7 @@ impl OutputForwarder {
             };
             flotilla_os::lock(stream).pass(bytes)
         });
-        let bytes = broken.as_deref().unwrap_or(bytes);
+        let bytes = neutralised.as_deref().unwrap_or(bytes);
         // Ignore errors such as a closed pipe, so that the run continues as it would without
         // `--no-capture`.
         let _ = match to {

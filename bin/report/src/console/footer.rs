@@ -123,7 +123,7 @@ impl Footer {
             ));
         }
         lines.extend(self.without_verdict(end));
-        lines.extend(places(end));
+        lines.extend(where_tests_ran(end));
         lines.extend(
             end.omissions
                 .iter()
@@ -164,8 +164,8 @@ impl Footer {
         };
         let last = self.console.styled(style, &self.console.wrapped("", &last));
         self.console.line(&last);
-        let has_added = counts.unexpected + counts.flaky_failures > 0;
-        if end.is_accepted && has_added && conclusion.is_passed() {
+        let has_failures = counts.unexpected + counts.flaky_failures > 0;
+        if end.is_accepted && has_failures && conclusion.is_passed() {
             let line = self.console.wrapped("", &accepted_line(counts));
             self.console.line(&self.console.styled(style, &line));
         }
@@ -386,15 +386,15 @@ const MAX_SINGLE_PEERS: usize = 3;
 
 /// Formats `12 tests ran on this machine, 30 on 10.0.0.7 (4.0 MB sent).`, plus a line for each peer
 /// that was unused or dropped out. Returns `None` if no peer was contacted.
-pub fn places(end: &RunEnd) -> Option<String> {
-    let anywhere = |peer: &PeerShare| peer.tests > 0 || peer.sent.is_some();
-    if !end.peers.values().any(|peer| peer.asked || anywhere(peer)) {
+pub fn where_tests_ran(end: &RunEnd) -> Option<String> {
+    let was_used = |peer: &PeerShare| peer.tests > 0 || peer.sent.is_some();
+    if !end.peers.values().any(|peer| peer.asked || was_used(peer)) {
         return None;
     }
     let there = end.peers.values().map(|peer| peer.tests).sum();
     let here = end.summary.counts.finished().saturating_sub(there);
     let mut text = format!("{} ran on this machine", counted(here, "test"));
-    for (name, peer) in end.peers.iter().filter(|(_, peer)| anywhere(peer)) {
+    for (name, peer) in end.peers.iter().filter(|(_, peer)| was_used(peer)) {
         let sent = match peer.sent {
             Some(0) => " (nothing sent)".to_owned(),
             Some(sent) => format!(" ({} sent)", bytes(sent)),
@@ -404,7 +404,7 @@ pub fn places(end: &RunEnd) -> Option<String> {
     }
     text.push('.');
     let status = |peer: &PeerShare| match (
-        anywhere(peer),
+        was_used(peer),
         peer.out.as_deref().map(|out| out.trim_end_matches('.')),
     ) {
         (false, reason) => Some(format!(
@@ -677,7 +677,7 @@ mod tests {
     #[test]
     fn peers_are_summed_up_with_what_they_were_sent_and_why_not() {
         let mut end = end();
-        assert_eq!(places(&end), None);
+        assert_eq!(where_tests_ran(&end), None);
         let out = |reason: &str| Some(reason.to_owned());
         for (peer, asked, sent, out) in [
             ("anna", true, Some(4_000_000), None),
@@ -697,7 +697,7 @@ mod tests {
             );
         }
         assert_eq!(
-            places(&end).unwrap(),
+            where_tests_ran(&end).unwrap(),
             "0 tests ran on this machine, 0 on anna (4.0 MB sent), 0 on bob (nothing sent).\n\
              bob was used for only part of the run: its link is cut.\n\
              carl was not used: it is full.\n\
@@ -717,7 +717,7 @@ mod tests {
         end.peers
             .extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
         assert_eq!(
-            places(&end).unwrap(),
+            where_tests_ran(&end).unwrap(),
             "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
         );
     }
@@ -732,6 +732,6 @@ mod tests {
                 ..PeerShare::default()
             },
         );
-        assert_eq!(places(&end), None);
+        assert_eq!(where_tests_ran(&end), None);
     }
 }

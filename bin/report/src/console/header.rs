@@ -7,7 +7,7 @@ use crate::text::printable::on_one_line;
 use crate::text::stream::Console;
 
 /// The maximum number of build options listed without `--verbose`.
-const MAX_DETECTED: usize = 4;
+const MAX_BUILD_OPTIONS: usize = 4;
 
 /// A reporter that prints the first lines of a run.
 pub struct Header {
@@ -74,7 +74,7 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
         let detected = match build.detected.as_slice() {
             [] => String::new(),
             // `rules` is only set by options that request details, so list everything in that case.
-            many if many.len() > MAX_DETECTED && build.rules.is_none() => {
+            many if many.len() > MAX_BUILD_OPTIONS && build.rules.is_none() => {
                 format!(" ({} build options; -v lists them)", many.len())
             }
             detected => format!(" ({})", detected.join(", ")),

@@ -49,15 +49,15 @@ impl KnownFailures {
     /// Writes a test list for each cause, and returns instructions for using the lists.
     fn next_steps(&self) -> Vec<String> {
         let causes = self.failed.files_by_cause();
-        let (Some(place), false) = (&self.context.cause_lists, causes.is_empty()) else {
+        let (Some(parent), false) = (&self.context.cause_lists, causes.is_empty()) else {
             return Vec::new();
         };
-        let list = match write_lists(place, &causes) {
+        let list = match write_lists(parent, &causes) {
             Ok(dir) => command_line([dir.join("1.txt")]),
             Err(error) => {
                 notice!(
                     "runner: warning: cannot list the tests of each cause in {}: {error}",
-                    place.display()
+                    parent.display()
                 );
                 return Vec::new();
             }
@@ -123,15 +123,15 @@ fn known_failure(report: &TestReport) -> Option<TestReport> {
 /// Writes `1.txt`, `2.txt` and so on for `--test-list`, and returns their directory. The directory
 /// is named after a hash of the contents, so a later run never changes a list that someone is
 /// working on.
-fn write_lists(place: &Path, causes: &[Vec<String>]) -> io::Result<PathBuf> {
+fn write_lists(parent: &Path, causes: &[Vec<String>]) -> io::Result<PathBuf> {
     let mut texts = Vec::new();
     for files in causes {
         let lines = files.iter().map(|file| list_line(file) + "\n");
         texts.push(String::from_iter(lines));
     }
-    flotilla_os::create_dirs(place)?;
-    remove_old(place);
-    let dir = place.join(format!("{:08x}", hash(&texts.join("\n")) as u32));
+    flotilla_os::create_dirs(parent)?;
+    remove_old(parent);
+    let dir = parent.join(format!("{:08x}", hash(&texts.join("\n")) as u32));
     flotilla_os::create_dirs(&dir)?;
     let lists = flotilla_os::WriteRoot::open(&dir)?;
     for (number, text) in (1..).zip(texts) {

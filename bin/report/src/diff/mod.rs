@@ -68,7 +68,7 @@ impl Difference {
         };
         let tests: BTreeSet<&NamedTest> = old.tests().chain(new.tests()).collect();
         for test in tests {
-            let before = old.seen(test);
+            let before = old.result_of(test);
             let had_failed = old.flaky.contains(test)
                 || matches!(before, RecordedResult::Verdict(it) if it.is_failure());
             if new.flaky_failures.contains(test) && !had_failed {
@@ -78,11 +78,12 @@ impl Difference {
                     now: "flaky".into(),
                 });
             } else {
-                difference.add(test, before, new.seen(test));
+                difference.add(test, before, new.result_of(test));
             }
         }
         difference.notes = notes(old, new);
-        difference.is_partial = old.gaps.is_some() || new.gaps.is_some();
+        difference.is_partial =
+            old.incomplete_because.is_some() || new.incomplete_because.is_some();
         if !difference.is_partial {
             difference.note_selections(old, new);
         }
@@ -151,7 +152,7 @@ impl Difference {
         });
     }
 
-    /// Returns the number of tests that are known failures in both runs.
+    /// Returns the number of tests that failed in both runs and are known failures now.
     fn still_failing_as_expected(&self) -> usize {
         let is_expected =
             |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
@@ -184,7 +185,7 @@ fn notes(old: &Results, new: &Results) -> Vec<String> {
         if results.omits_expected {
             notes.push(format!("the {which} file does not distinguish tests that ran as expected from tests that did not run"));
         }
-        if let Some(gaps) = &results.gaps {
+        if let Some(gaps) = &results.incomplete_because {
             notes.push(format!("the {which} run is incomplete: {gaps}"));
         }
     }
@@ -224,8 +225,13 @@ impl Difference {
             self.expected_now.iter().map(changed),
             MAX_NAMED,
         );
-        let either = self.not_unexpected_any_more.iter().map(changed);
-        section(&mut lines, "no longer unexpected", either, MAX_NAMED);
+        let no_longer_unexpected = self.not_unexpected_any_more.iter().map(changed);
+        section(
+            &mut lines,
+            "no longer unexpected",
+            no_longer_unexpected,
+            MAX_NAMED,
+        );
         section(&mut lines, "flaky", self.flaky.iter(), usize::MAX);
         self.add_still_failing(&mut lines);
         section(
@@ -264,12 +270,12 @@ impl Difference {
             0 => String::new(),
             expected => format!(" ({expected} known)"),
         };
-        let otherwise: Vec<&ChangedTest> = self
+        let failing_differently: Vec<&ChangedTest> = self
             .still_failing
             .iter()
             .filter(|one| one.before != one.now)
             .collect();
-        let tail = if otherwise.is_empty() {
+        let tail = if failing_differently.is_empty() {
             "."
         } else {
             "; these fail differently:"
@@ -277,7 +283,7 @@ impl Difference {
 
         let count = self.still_failing.len();
         lines.push(format!("{count} still failing{expected}{tail}"));
-        for one in otherwise {
+        for one in failing_differently {
             lines.push(format!("  {}", changed(one)));
         }
     }

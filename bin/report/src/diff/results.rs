@@ -92,7 +92,7 @@ pub struct Results {
     /// in every variant.
     skipped: BTreeMap<NamedTest, String>,
     /// Why the run is incomplete, if it is.
-    pub gaps: Option<String>,
+    pub incomplete_because: Option<String>,
     /// The test selection, if the file records it.
     pub selection: Option<String>,
 }
@@ -243,7 +243,9 @@ impl Results {
                         results.tests.insert(subtest, result.verdict());
                     }
                 }
-                EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
+                EventKind::RunFinished(end) => {
+                    results.incomplete_because = end.conclusion().incomplete_because()
+                }
                 _ => {}
             }
             watcher(event);
@@ -346,9 +348,12 @@ impl Results {
                 self.skipped.insert(test(variant, name), rule.clone());
             }
         }
-        self.gaps = document
-            .conclusion
-            .and_then(|conclusion| conclusion.incomplete_because());
+        // A file with several runs is incomplete if any of them is.
+        if let Some(conclusion) = document.conclusion
+            && self.incomplete_because.is_none()
+        {
+            self.incomplete_because = conclusion.incomplete_because();
+        }
         self.selection = document.selection;
     }
 
@@ -368,7 +373,7 @@ impl Results {
     }
 
     /// Returns what the file records about a test.
-    pub fn seen(&self, test: &NamedTest) -> RecordedResult {
+    pub fn result_of(&self, test: &NamedTest) -> RecordedResult {
         let in_all_variants = || NamedTest {
             variant: String::new(),
             ..test.clone()
@@ -432,7 +437,10 @@ mod tests {
             ["s/f (default)"]
         );
         assert_eq!(
-            (results.omits_expected, results.gaps.as_deref()),
+            (
+                results.omits_expected,
+                results.incomplete_because.as_deref()
+            ),
             (false, Some("7 not run"))
         );
         let named = |name: &str| NamedTest {
@@ -442,11 +450,11 @@ mod tests {
             subtest: String::new(),
         };
         assert_eq!(
-            results.seen(&named("s/d")),
+            results.result_of(&named("s/d")),
             RecordedResult::Skipped("d*".into()),
             "in every variant"
         );
-        assert_eq!(results.seen(&named("s/e")), RecordedResult::NotRun);
+        assert_eq!(results.result_of(&named("s/e")), RecordedResult::NotRun);
     }
 
     #[test]

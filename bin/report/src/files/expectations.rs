@@ -6,8 +6,8 @@
 //! covers ran and had the same outcome. Otherwise, an overriding line is appended for each variant.
 //!
 //! A new list replaces the file's contents, but keeps the entries for tests that did not run to
-//! completion. A file with comments or rules is never replaced. A test that could not run is never listed: the machine may be at fault, and a line
-//! that skips the test would outlive the problem.
+//! completion. A file with comments or rules is never replaced. A test that could not run is never
+//! listed: the machine may be at fault, and a line that skips the test would outlive the problem.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -206,7 +206,7 @@ impl Expectations {
     fn text(&self, end: &RunEnd) -> Option<Vec<u8>> {
         let is_complete = end.conclusion().gaps.is_empty();
         match &self.old {
-            OldList::Updated(known) => Some(self.updated(known)),
+            OldList::Updated(old_text) => Some(self.updated(old_text)),
             // Don't replace an existing list after an incomplete run: a test may have finished in
             // only some variants, and nothing is known about tests that were never listed.
             OldList::Replaced { text, .. }
@@ -236,14 +236,15 @@ impl Expectations {
     /// Describes what was written, and what that means for the next run.
     fn result(&self, next_run: &NextRun) -> String {
         let path = self.file.path().display();
-        let tests_with = |has: fn(&PartResult) -> bool, has_below: fn(&SubtestResults) -> bool| {
+        let tests_with = |has: fn(&PartResult) -> bool,
+                          subtests_match: fn(&SubtestResults) -> bool| {
             let tests = self.tests.iter().filter(|(name, parts)| {
-                let mut below = self
+                let mut subtests = self
                     .subtests
                     .get(*name)
                     .into_iter()
                     .flat_map(BTreeMap::values);
-                parts.values().any(has) || below.any(has_below)
+                parts.values().any(has) || subtests.any(subtests_match)
             });
             counted(tests.count(), "test")
         };
@@ -384,7 +385,7 @@ impl Expectations {
     }
 
     /// Returns the existing list, updated with the unexpected results.
-    fn updated(&self, known: &[u8]) -> Vec<u8> {
+    fn updated(&self, old_text: &[u8]) -> Vec<u8> {
         let may_change =
             |result: &PartResult| result.is_unexpected || self.takes_over && result.is_notable();
         let changed = self
@@ -392,7 +393,7 @@ impl Expectations {
             .iter()
             .filter(|(_, parts)| parts.values().any(may_change));
         let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
-        let mut lines: Vec<Vec<u8>> = known
+        let mut lines: Vec<Vec<u8>> = old_text
             .split(|byte| *byte == b'\n')
             .map(<[u8]>::to_vec)
             .collect();

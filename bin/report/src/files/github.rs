@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use flotilla_judge::own_line;
+use flotilla_judge::test_file_line;
 use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
 use flotilla_os::PathExt;
 
@@ -85,9 +85,9 @@ impl Github {
         let Some(workspace) = &self.step.workspace else {
             return path;
         };
-        let followed = workspace.real_path().unwrap_or_else(|_| workspace.clone());
+        let real_workspace = workspace.real_path().unwrap_or_else(|_| workspace.clone());
         match path
-            .strip_prefix(followed)
+            .strip_prefix(real_workspace)
             .or_else(|_| path.strip_prefix(workspace))
         {
             Ok(below) => below.to_owned(),
@@ -173,13 +173,13 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     };
     let mut text = format!(
         "### Tests{shard}\n\n{}\n\n",
-        code(&summary_line(&end.summary), false)
+        escape_markdown(&summary_line(&end.summary), false)
     );
     let conclusion = end.conclusion();
     if !conclusion.is_passed() {
         text.push_str(&format!(
             "**{}**\n\n",
-            code(&sentence(&conclusion.to_string()), false)
+            escape_markdown(&sentence(&conclusion.to_string()), false)
         ));
     }
     if !end.flaky.is_empty() {
@@ -187,7 +187,7 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
             .flaky
             .iter()
             .take(MAX_FLAKY)
-            .map(|test| code(&test.name.to_string(), true));
+            .map(|test| escape_markdown(&test.name.to_string(), true));
         let more = if end.flaky.len() > MAX_FLAKY {
             ", ..."
         } else {
@@ -206,8 +206,8 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
     for (name, why) in failed.iter() {
         let row = format!(
             "| {} | {} |\n",
-            code(&name.to_string(), true),
-            code(why, false)
+            escape_markdown(&name.to_string(), true),
+            escape_markdown(why, false)
         );
         if text.len() + row.len() > MAX_SUMMARY {
             break;
@@ -225,7 +225,7 @@ fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> 
 }
 
 /// Escapes text for Markdown and puts it on one line.
-fn code(text: &str, monospaced: bool) -> String {
+fn escape_markdown(text: &str, monospaced: bool) -> String {
     let mut escaped = String::with_capacity(text.len());
     for char in printable(text.as_bytes(), false).chars() {
         match char {
@@ -266,7 +266,8 @@ impl SourcePlace {
         // include one.
         let in_output = || {
             let output = report.output.as_ref()?;
-            own_line(case, &output.stderr.bytes).or_else(|| own_line(case, &output.stdout.bytes))
+            test_file_line(case, &output.stderr.bytes)
+                .or_else(|| test_file_line(case, &output.stdout.bytes))
         };
         let place = report.reason().and_then(|reason| reason.place);
         Some(match place.or_else(in_output) {
@@ -320,15 +321,15 @@ mod tests {
     #[test]
     fn markdown_shows_names_as_they_are() {
         assert_eq!(
-            code("s/a_b (default)", true),
+            escape_markdown("s/a_b (default)", true),
             "<code>s/a&#95;b (default)</code>"
         );
         assert_eq!(
-            code("<b>|`x`\n@me", false),
+            escape_markdown("<b>|`x`\n@me", false),
             "&#60;b&#62;&#124;&#96;x&#96; &#64;me"
         );
         assert_eq!(
-            code("a\u{202e}b", false),
+            escape_markdown("a\u{202e}b", false),
             "a&#92;u&#123;202e&#125;b",
             "it turned the rest of the line"
         );

@@ -40,9 +40,9 @@ pub struct Json {
     subtests: Vec<SubtestVerdicts>,
     changed: BTreeMap<String, TestNames>,
     shortcuts: BTreeMap<&'static str, TestNames>,
-    durations: f64,
+    total_seconds: f64,
     /// The number of attempts, which is reported as `test_total`, as in V8.
-    tests: u64,
+    attempt_count: u64,
 }
 
 /// The labels of the subtests of one test, by their verdicts.
@@ -240,8 +240,8 @@ impl Json {
             leaks: Vec::new(),
             changed: BTreeMap::new(),
             shortcuts: BTreeMap::new(),
-            durations: 0.0,
-            tests: 0,
+            total_seconds: 0.0,
+            attempt_count: 0,
         }
     }
 
@@ -264,8 +264,9 @@ impl Json {
             max_rss_tests: self.largest_rss.records(),
             max_vms_tests: self.largest_vms.records(),
             slowest_tests: self.slowest.records(),
-            duration_mean: (self.tests > 0).then(|| self.durations / self.tests as f64),
-            test_total: self.tests,
+            duration_mean: (self.attempt_count > 0)
+                .then(|| self.total_seconds / self.attempt_count as f64),
+            test_total: self.attempt_count,
             counts: JsonCounts::from(&end.summary),
             stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
             conclusion: end.conclusion(),
@@ -333,8 +334,8 @@ impl Reporter for Json {
                     top.note(report, &self.context);
                 }
                 for attempt in report.attempts() {
-                    self.durations += attempt.duration().as_secs_f64();
-                    self.tests += 1;
+                    self.total_seconds += attempt.duration().as_secs_f64();
+                    self.attempt_count += 1;
                     // As in V8, list the failed attempts and any reruns that follow them.
                     if !report.as_expected || report.flaky() {
                         self.results
@@ -487,21 +488,21 @@ impl Record {
             .iter()
             .map(|word| word.to_string_lossy().into_owned())
             .collect();
-        let program = case.map_or(0, |case| argv.len() - case.args.len());
+        let first_flag_index = case.map_or(0, |case| argv.len() - case.args.len());
         let memory = memory(report);
         let (shard_id, shard_count) = context.shard;
         Self {
             expected: case
-                .map(|case| case.expectation.words())
+                .map(|case| case.expectation.outcome_names())
                 .unwrap_or_default(),
-            flags: words[program..].to_vec(),
+            flags: words[first_flag_index..].to_vec(),
             framework_name: context.framework,
             name: report.name.path(),
             random_seed: case.and_then(|case| case.random_seed),
             run: report.attempt,
             shard_id,
             shard_count,
-            target_name: program
+            target_name: first_flag_index
                 .checked_sub(1)
                 .and_then(|last| words.get(last))
                 .and_then(|shell| shell.rsplit('/').next())

@@ -161,8 +161,8 @@ impl Junit {
                 suite.add_test_case(named(&self.cases.name(*test), status));
             }
         }
-        if let Some(gaps) = end.conclusion().incomplete_because() {
-            suite.add_test_case(incomplete(gaps));
+        if let Some(reason) = end.conclusion().incomplete_because() {
+            suite.add_test_case(incomplete(reason));
         }
         suite.set_time(end.summary.elapsed);
         let mut report = Report::new(name);
@@ -186,9 +186,9 @@ fn named(name: &TestName, status: TestCaseStatus) -> TestCase {
 
 /// Returns a test case that fails because the run is incomplete. Without it, an incomplete run with
 /// no failures would look green.
-fn incomplete(gaps: String) -> TestCase {
+fn incomplete(reason: String) -> TestCase {
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
-    status.set_type("incomplete").set_message(gaps);
+    status.set_type("incomplete").set_message(reason);
     let mut case = TestCase::new("every test has a result", status);
     case.set_classname("runner");
     case

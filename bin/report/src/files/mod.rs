@@ -66,7 +66,7 @@ impl ReportFiles {
 
     /// Protects these files, given relative to the root, from being overwritten by reports.
     #[must_use]
-    pub fn keeping(mut self, inputs: impl IntoIterator<Item = PathBuf>) -> Self {
+    pub fn protecting(mut self, inputs: impl IntoIterator<Item = PathBuf>) -> Self {
         self.inputs.extend(
             inputs
                 .into_iter()
@@ -90,7 +90,7 @@ impl ReportFiles {
             "a suite, and the option needs a file name".into()
         } else if let Some(suite) = suite_of_file(path) {
             format!("a file of the suite {suite}\nhelp: specify another file, or remove it first")
-        } else if self.inputs.contains(&self.place(path)) || is_google_test(path) {
+        } else if self.inputs.contains(&self.resolved_path(path)) || is_google_test(path) {
             "an input of the tests".into()
         } else {
             return Ok(());
@@ -113,8 +113,8 @@ impl ReportFiles {
     /// # Errors
     /// As for [`Self::file`].
     pub fn list(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
-        let destination = self.take(path)?;
-        ReportFile::delivered(path, destination, Arc::clone(&self.delivery))
+        let destination = self.reserve(path)?;
+        ReportFile::checked(path, destination, Arc::clone(&self.delivery))
     }
 
     /// Returns the current contents of a report file. The result is empty if the file is missing or
@@ -133,7 +133,7 @@ impl ReportFiles {
         Ok(found.map(|(bytes, _)| bytes).unwrap_or_default())
     }
 
-    fn place(&self, path: &Path) -> PathBuf {
+    fn resolved_path(&self, path: &Path) -> PathBuf {
         self.root.destination(path).path().to_owned()
     }
 
@@ -163,7 +163,7 @@ impl ReportFiles {
         access: &Access,
     ) -> Result<File, ReportError> {
         self.check_not_user_file(path)?;
-        let destination = self.take(path)?;
+        let destination = self.reserve(path)?;
         let open = || match (standard_stream(path)?, special_kind(path, &destination)) {
             (Some(stream), _) => Ok(stream),
             (None, Some(kind)) if is_pipe(kind) => open_pipe(path),
@@ -186,7 +186,7 @@ impl ReportFiles {
     ) -> Result<ReportLog, ReportError> {
         let file = match opened {
             Some(file) => {
-                self.taken.push((path.to_owned(), self.place(path)));
+                self.taken.push((path.to_owned(), self.resolved_path(path)));
                 file
             }
             None => {
@@ -214,11 +214,11 @@ impl ReportFiles {
 
     /// Returns the paths of the reports.
     pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
-        self.taken.iter().map(|(_, followed)| followed.clone())
+        self.taken.iter().map(|(_, resolved)| resolved.clone())
     }
 
     /// Whether all reports, if any, go to standard streams rather than to files.
-    pub fn is_empty(&self) -> bool {
+    pub fn has_only_streams(&self) -> bool {
         self.taken
             .iter()
             .all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
@@ -232,7 +232,7 @@ impl ReportFiles {
         self.delivery.lost().is_empty()
     }
 
-    fn take(&mut self, path: &Path) -> Result<Destination, ReportError> {
+    fn reserve(&mut self, path: &Path) -> Result<Destination, ReportError> {
         let destination = self.root.destination(path);
         // A standard stream is already open, so there is no symlink to check.
         if !matches!(standard_stream(path), Ok(Some(_))) {
@@ -275,7 +275,9 @@ impl NextRun {
             return Self::Fails(unrecorded);
         }
         match end.conclusion().incomplete_because() {
-            Some(gaps) => Self::Unknown(format!("this one is incomplete: {}", on_one_line(&gaps))),
+            Some(reason) => {
+                Self::Unknown(format!("this one is incomplete: {}", on_one_line(&reason)))
+            }
             None => Self::Passes,
         }
     }
@@ -386,10 +388,10 @@ impl ReportFile {
     /// Checks a file without tracking its delivery.
     ///
     /// # Errors
-    /// As for `delivered`.
+    /// As for `checked`.
     #[cfg(test)]
     pub fn check(path: &Path) -> Result<Self, ReportError> {
-        Self::delivered(path, ReadRoot::default().destination(path), Arc::default())
+        Self::checked(path, ReadRoot::default().destination(path), Arc::default())
     }
 
     /// Checks, as far as possible, that the file can be written later. The result is tracked in
@@ -398,7 +400,7 @@ impl ReportFile {
     /// # Errors
     /// [`ReportError`] if its directory is missing or not writable, or the file itself is not
     /// writable.
-    pub(crate) fn delivered(
+    pub(crate) fn checked(
         path: &Path,
         destination: Destination,
         delivery: Arc<Delivery>,

@@ -37,7 +37,7 @@ pub struct Regenerate {
     files: BTreeMap<PathBuf, Wanted>,
     /// Maps each file's canonical path to the path used here. Tests may share a file through
     /// symlinks.
-    names: BTreeMap<PathBuf, PathBuf>,
+    paths_by_canonical: BTreeMap<PathBuf, PathBuf>,
     /// One line per file that will not be written, with the reason.
     skip_messages: Vec<String>,
     /// The files that could not be read, and cannot be written either.
@@ -47,7 +47,7 @@ pub struct Regenerate {
     /// When the run began.
     started: SystemTime,
     /// The contents of each file to be replaced, as of when its first test finished.
-    replaced: BTreeMap<PathBuf, Vec<u8>>,
+    old_contents: BTreeMap<PathBuf, Vec<u8>>,
 }
 
 /// The desired contents of a file, according to the runs of its tests.
@@ -90,22 +90,22 @@ impl Regenerate {
             test_root,
             delivery: Arc::clone(&files.delivery),
             files: BTreeMap::new(),
-            names: BTreeMap::new(),
+            paths_by_canonical: BTreeMap::new(),
             skip_messages: Vec::new(),
             unwritable: BTreeMap::new(),
             fixed: BTreeMap::new(),
             started: SystemTime::now(),
-            replaced: BTreeMap::new(),
+            old_contents: BTreeMap::new(),
         }
     }
 
     /// Returns the directory that must contain an expected-output file.
     fn root_of(&self, path: &Path) -> &Path {
-        let is_its_own =
+        let is_external_test_root =
             |dir: &&Path| path.starts_with(dir) && !path.starts_with(&self.context.root);
         self.test_root
             .as_deref()
-            .filter(is_its_own)
+            .filter(is_external_test_root)
             .unwrap_or(&self.context.root)
     }
 
@@ -118,7 +118,11 @@ impl Regenerate {
             return;
         };
         let path = PathBuf::from(file.resolve(&self.context.root));
-        let path = self.names.entry(canonical(&path)).or_insert(path).clone();
+        let path = self
+            .paths_by_canonical
+            .entry(canonical(&path))
+            .or_insert(path)
+            .clone();
         let mut is_fixed = !report.as_expected;
         let skips_before = self.skip_messages.len();
         for attempt in report.attempts() {
@@ -159,7 +163,7 @@ impl Regenerate {
                             continue;
                         }
                         Update::New(new) => {
-                            self.replaced.entry(path.clone()).or_insert(old);
+                            self.old_contents.entry(path.clone()).or_insert(old);
                             Wanted::New(new)
                         }
                         Update::Skipped(reason) => {
@@ -207,7 +211,7 @@ impl Regenerate {
         let changed = UNIX_EPOCH + Duration::from_nanos(nanoseconds.unwrap_or_default());
         let content = self.context.root.read(path).unwrap_or_default();
         (self.started..SystemTime::now()).contains(&changed)
-            || content != *self.replaced.get(path).unwrap_or(&Vec::new())
+            || content != *self.old_contents.get(path).unwrap_or(&Vec::new())
     }
 
     fn write(&mut self, end: &RunEnd) {
@@ -284,7 +288,7 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         },
         _ => return Update::None,
     };
-    if let Some(reason) = why_no_output_file(case, root) {
+    if let Some(reason) = why_unsafe_to_overwrite(case, root) {
         return Update::Skipped(reason.into());
     }
     if output.timed_out {
@@ -307,7 +311,9 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
             }
             None => return Update::Skipped("its output is longer than --max-output".into()),
         },
-        Judge::Lines(rules) if rules.comments => (head(old) + &lines(output)).into_bytes(),
+        Judge::Lines(rules) if rules.comments => {
+            (leading_comments(old) + &lines(output)).into_bytes()
+        }
         Judge::Lines(_) => lines(output).into_bytes(),
         // The user's own files are compared as bytes.
         Judge::Checks(checks) => match replace(&checks.replacements, &stream.bytes) {
@@ -320,12 +326,12 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
 }
 
 /// Returns a reason if the test's expected-output file may contain something other than output.
-fn why_no_output_file(case: &TestCase, root: &Path) -> Option<&'static str> {
+fn why_unsafe_to_overwrite(case: &TestCase, root: &Path) -> Option<&'static str> {
     let path = PathBuf::from(case.expected_file.as_ref()?.resolve(root));
     let real = canonical(&path);
-    let is_expected = |arg: &Arg| canonical(&root.join(arg.resolve(root))) == real;
-    let is_run = matches!(&case.program, Program::Shell(program) if is_expected(program));
-    if is_run || case.args.iter().chain(case.input()).any(is_expected) {
+    let is_expected_file = |arg: &Arg| canonical(&root.join(arg.resolve(root))) == real;
+    let is_run = matches!(&case.program, Program::Shell(program) if is_expected_file(program));
+    if is_run || case.args.iter().chain(case.input()).any(is_expected_file) {
         return Some("its expected file is also its source or its input");
     }
     // A link to a file with another extension may point at the source of a test that is not in this
@@ -362,7 +368,7 @@ fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update
 }
 
 /// Returns the comments at the beginning of a file.
-fn head(old: &[u8]) -> String {
+fn leading_comments(old: &[u8]) -> String {
     let old = String::from_utf8_lossy(old);
     let comments = old
         .split_inclusive('\n')
@@ -374,14 +380,17 @@ fn head(old: &[u8]) -> String {
 fn template(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> String {
     let stdout = output.stdout.text();
     let mut text = stdout.replace('%', "%%");
-    let own = case.args.iter().rev().find_map(|arg| match arg {
+    let test_path = case.args.iter().rev().find_map(|arg| match arg {
         Arg::Path(path) if path.ends_with(".js") || path.ends_with(".mjs") => Some(root.join(path)),
         _ => None,
     });
-    if let Some(own) = own {
-        text = text.replace(&own.to_string_lossy().replace('%', "%%"), "*%(basename)s");
+    if let Some(test_path) = test_path {
+        text = text.replace(
+            &test_path.to_string_lossy().replace('%', "%%"),
+            "*%(basename)s",
+        );
     }
-    head(old) + &with_final_newline(text)
+    leading_comments(old) + &with_final_newline(text)
 }
 
 /// Formats the output as a Node template. Lines of the old template that still match are kept, with
@@ -447,7 +456,7 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     target.replace(bytes, access)
 }
 
-/// Checks whether a file may be written. Returns its canonical path and current permissions.
+/// Checks whether a file may be written. Returns its destination and current permissions.
 ///
 /// # Errors
 /// As for [`write_expected`], to the extent that this can be known in advance.

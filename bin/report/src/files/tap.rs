@@ -65,13 +65,13 @@ impl Tap {
     fn end(&mut self, end: &RunEnd) {
         self.release(None);
         match end.conclusion().incomplete_because() {
-            Some(gaps) => {
+            Some(reason) => {
                 // Some readers, such as tap2junit, look only at test points, so add a failing one
                 // as well as bailing out.
                 let number = self.done + 1;
-                let gaps = on_one_line(&gaps);
+                let reason = on_one_line(&reason);
                 self.add(&format!(
-                    "not ok {number} every test has a result\nBail out! {gaps}\n"
+                    "not ok {number} every test has a result\nBail out! {reason}\n"
                 ));
             }
             None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),

@@ -196,7 +196,7 @@ impl Flakiness {
         let test = Test {
             actual: outcomes.join(" "),
             expected: match &report.case {
-                Some(case) => case.expectation.words().join(" "),
+                Some(case) => case.expectation.outcome_names().join(" "),
                 None => Outcome::Pass.as_str().to_owned(),
             },
             times: report
@@ -249,7 +249,7 @@ pub struct SystemMemory {
 
 impl SystemMemory {
     /// Whether this system reports its memory usage.
-    pub fn is_known() -> bool {
+    pub fn is_supported() -> bool {
         machine::memory_in_use().is_ok()
     }
 

@@ -167,7 +167,7 @@ fn failing_since(
     reader: &RunReader,
     results: &Results,
 ) -> HashMap<(String, String), String> {
-    let has_failed = |test: &&NamedTest| matches!(results.seen(test), RecordedResult::Verdict(it) if it.is_failure() && !it.as_expected);
+    let has_failed = |test: &&NamedTest| matches!(results.result_of(test), RecordedResult::Verdict(it) if it.is_failure() && !it.as_expected);
     let label = |run: &RunReader| format!("{}{}", run_title(run), at_commit(run));
     // Trace each test back until it passes. The value is the earliest failing run found so far.
     let mut open: BTreeMap<&NamedTest, Option<String>> = results
@@ -189,7 +189,7 @@ fn failing_since(
         };
         let run = label(&earlier);
         open.retain(|test, first| {
-            let RecordedResult::Verdict(verdict) = then.seen(test) else {
+            let RecordedResult::Verdict(verdict) = then.result_of(test) else {
                 return true;
             };
             let text = match first {
@@ -213,10 +213,10 @@ fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, Rec
         // A test that only one of the runs selected or reached does not count as a change.
         difference
             .newly_failing
-            .retain(|failing| before.seen(&failing.test) != RecordedResult::NotRun);
+            .retain(|failing| before.result_of(&failing.test) != RecordedResult::NotRun);
         difference
             .new_tests
-            .retain(|test| before.seen(test) != RecordedResult::NotRun);
+            .retain(|test| before.result_of(test) != RecordedResult::NotRun);
         difference.not_run_any_more.clear();
     }
     difference

@@ -78,7 +78,7 @@ pub struct HtmlReport {
 }
 
 impl HtmlReport {
-    /// Creates a report with an empty timeline. Runs of test262 have a `scorer`.
+    /// Creates a report with an empty timeline. Scored suites have a `scorer`.
     pub fn new(context: Context, timeline: Timeline, scorer: Option<Scorer>) -> Self {
         Self {
             context,
@@ -103,7 +103,7 @@ impl HtmlReport {
             scorer.note_skipped(cases);
         }
         let tracks = self.timeline.tracks();
-        add_others(&mut self.tests, &end, &tracks, cases);
+        add_tests_without_verdict(&mut self.tests, &end, &tracks, cases);
         let mut rows = PageRows::new(self.tests);
         let failures: BTreeMap<usize, [usize; 2]> = self
             .causes
@@ -261,7 +261,12 @@ fn message(report: &TestReport) -> String {
 }
 
 /// Adds the tests without a verdict: those that only started, were not run, or were skipped.
-fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: &dyn Cases) {
+fn add_tests_without_verdict(
+    tests: &mut Vec<PageTest>,
+    end: &RunEnd,
+    tracks: &[Track],
+    cases: &dyn Cases,
+) {
     let mut known: HashSet<CaseId> = tests.iter().filter_map(|test| test.id).collect();
     let started = tracks
         .iter()
@@ -331,10 +336,10 @@ fn warning(end: &RunEnd, about: &AboutRun) -> Option<String> {
     if about.state != RunState::Finished {
         return Some("This report shows only the recorded part of the run.".into());
     }
-    let gaps = end.conclusion().incomplete_because()?;
+    let reason = end.conclusion().incomplete_because()?;
     Some(sentence(&format!(
         "This report is incomplete: {}",
-        shown(&gaps)
+        shown(&reason)
     )))
 }
 

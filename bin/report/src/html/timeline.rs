@@ -134,7 +134,7 @@ pub struct Timeline {
     /// For each test that is waiting for a rerun, the number of its last attempt.
     reruns: BTreeMap<CaseId, u32>,
     /// The peer that the latest event was about, if any.
-    announced: Option<String>,
+    last_updated_peer: Option<String>,
     now: Duration,
 }
 
@@ -230,11 +230,11 @@ impl Timeline {
         }
     }
 
-    fn peer(&mut self, PeerUpdate { peer, part }: &PeerUpdate) {
+    fn peer(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
         let now = self.now;
-        self.announced = Some(peer.clone());
+        self.last_updated_peer = Some(peer.clone());
         let machine = self.machine(Some(peer));
-        match part {
+        match role {
             PeerRole::Asked => {
                 machine.abort_transfer(now);
                 machine.transfer = Some((now, 0));
@@ -264,7 +264,7 @@ impl Reporter for Timeline {
     fn event(&mut self, event: &Event) {
         let now = self.now.max(event.elapsed);
         self.now = now;
-        let announced = self.announced.take();
+        let last_updated_peer = self.last_updated_peer.take();
         match &event.kind {
             EventKind::Started {
                 test, name, place, ..
@@ -303,7 +303,8 @@ impl Reporter for Timeline {
                 self.machine(Some(peer)).transfer.get_or_insert((now, 0)).1 = *sent;
             }
             // This notice only repeats the peer event that preceded it.
-            EventKind::Notice(text) if announced.is_some_and(|peer| text.starts_with(&peer)) => {}
+            EventKind::Notice(text)
+                if last_updated_peer.is_some_and(|peer| text.starts_with(&peer)) => {}
             EventKind::Notice(text) => self.machine(None).mark(MarkKind::Notice, now, text.clone()),
             EventKind::Stopping(reason) => {
                 self.machine(None)

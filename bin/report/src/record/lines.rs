@@ -62,10 +62,10 @@ impl LogLines {
         }
     }
 
-    /// Reads a record, a zip file that contains a record, or an uncompressed log. `is_own` lifts
-    /// the limit on the log's cost.
-    pub fn from_file(path: &Path, mut file: File, is_own: bool) -> io::Result<Self> {
-        let size = if is_own {
+    /// Reads a record, a zip file that contains a record, or an uncompressed log. `is_trusted`
+    /// lifts the limit on the log's cost.
+    pub fn from_file(path: &Path, mut file: File, is_trusted: bool) -> io::Result<Self> {
+        let size = if is_trusted {
             u64::MAX
         } else {
             file.metadata()?.len()

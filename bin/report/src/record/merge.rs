@@ -59,11 +59,11 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         }
     }
     let all = Vec::from_iter(&parts);
-    same(&all, "commits", &|part| part.info().commit.clone())?;
+    check_same(&all, "commits", &|part| part.info().commit.clone())?;
     if matrix.len() > 1 {
         // Test names include the build and the round, so the rows of the matrix only line up if
         // these match.
-        same(&all, "builds or repeats within the runs", &|part| {
+        check_same(&all, "builds or repeats within the runs", &|part| {
             let header = part.header();
             let products = header
                 .builds
@@ -77,13 +77,13 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         })?;
     }
     for label in &matrix {
-        let own = parts
+        let shards = parts
             .iter()
             .zip(&labels)
             .filter(|(_, of_part)| *of_part == label);
-        let own: Vec<&RunReader> = own.map(|(part, _)| part).collect();
-        check_shards(&own, (matrix.len() > 1).then_some(label))?;
-        check_alike(&own)?;
+        let shards: Vec<&RunReader> = shards.map(|(part, _)| part).collect();
+        check_shards(&shards, (matrix.len() > 1).then_some(label))?;
+        check_alike(&shards)?;
     }
     let mut merger = Merger {
         labels: if matrix.len() > 1 { labels } else { Vec::new() },
@@ -137,7 +137,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
 
 /// Returns the label of each part: its `--label`, or otherwise its platform and build.
 fn labels(parts: &[RunReader]) -> Vec<String> {
-    let own_label = |part: &RunReader| {
+    let label_of = |part: &RunReader| {
         let info = part.info();
         let is_known = !info.configuration.is_empty();
         let default =
@@ -157,7 +157,7 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
         let mut alike = parts
             .iter()
             .filter(|other| other.info().platform == *platform);
-        let label = own_label(part).or_else(|| alike.find_map(own_label));
+        let label = label_of(part).or_else(|| alike.find_map(label_of));
         labels.push(label.unwrap_or_else(|| platform.clone()));
     }
     labels
@@ -462,30 +462,30 @@ fn portable_configuration(info: &RunInfo) -> String {
 
 /// Fails unless the parts with one label tested the same thing.
 fn check_alike(parts: &[&RunReader]) -> Result<(), RecordError> {
-    same(
+    check_same(
         parts,
         "configurations of runs with the same --label",
         &|part| Some(portable_configuration(part.info())),
     )?;
     // Unsharded runs may each cover different tests or variants. Shards must agree on both, because
     // they divide one list of tests.
-    same(parts, "variants", &|part| {
+    check_same(parts, "variants", &|part| {
         part.info().shard.as_ref()?;
         Some(part.header().builds.first()?.variants.join(","))
     })?;
-    same(parts, "test selections", &|part| {
+    check_same(parts, "test selections", &|part| {
         part.info().shard.as_ref()?;
         Some(part.info().selection.clone())
     })?;
     // If the checkouts differ, a test may be missing from the shard that it is assigned to, and no
     // shard would have run it.
-    same(parts, "tests divided among the shards", &|part| {
+    check_same(parts, "tests divided among the shards", &|part| {
         part.info().shard.as_ref()?.divided.clone()
     })
 }
 
 /// Fails if `of` returns different values for two parts. `what` names the value in the error.
-fn same(
+fn check_same(
     parts: &[&RunReader],
     what: &str,
     of: &dyn Fn(&RunReader) -> Option<String>,

@@ -195,8 +195,8 @@ impl RunReader {
         self.start.format.minor > MINOR_VERSION
     }
 
-    /// The minimum size in bytes that a copy of the record needs in order to pass the cost check
-    /// for the lines read so far.
+    /// The smallest file size, in bytes, at which the lines read so far pass the decompression-bomb
+    /// limits (see `LogCost`).
     pub fn min_file_size(&self) -> u64 {
         self.lines.cost.min_file_size()
     }
@@ -484,8 +484,8 @@ impl RecordedCases {
             .or_insert_with(|| test.clone().into());
     }
 
-    /// Registers a case for [`Cases::case`], which only returns cases that were registered this
-    /// way. A log only includes cases as part of results.
+    /// Registers a case for [`Cases::case`]. Reading a log does not retain cases, so a caller that
+    /// needs one later must copy it here from its result.
     pub fn add_case(&self, test: CaseId, case: TestCase) {
         self.known().cases.insert(test, case);
     }

@@ -159,16 +159,16 @@ impl Secrets {
             .any(|end| line.contains(end))
         {
             let mut value = serde_json::from_str(&line).unwrap_or_default();
-            self.hide_in(&mut value);
+            self.redact_json(&mut value);
             lines.truncate(start);
             lines.extend(format!("{value}\n").into_bytes());
         }
     }
 
-    fn hide_in(&self, value: &mut Value) {
+    fn redact_json(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.redact(text),
-            Value::Array(items) => items.iter_mut().for_each(|item| self.hide_in(item)),
+            Value::Array(items) => items.iter_mut().for_each(|item| self.redact_json(item)),
             Value::Object(fields) => {
                 // Truncated output is stored in two fields without an ellipsis, so add one
                 // temporarily to redact values that were cut in two.
@@ -186,7 +186,7 @@ impl Secrets {
                             let marked = self.redact(&format!("{ELLIPSIS}{text}"));
                             *text = marked.strip_prefix(ELLIPSIS).unwrap_or(&marked).into();
                         }
-                        (_, field) => self.hide_in(field),
+                        (_, field) => self.redact_json(field),
                     }
                 }
             }

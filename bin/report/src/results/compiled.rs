@@ -68,7 +68,7 @@ pub fn kept_path(dir: &Path, case: &TestCase) -> PathBuf {
 #[derive(Clone, Debug, Default)]
 pub struct FailedFiles {
     /// The parent directory for the files of all runs, or `None` if no files are saved.
-    place: Option<PathBuf>,
+    parent_dir: Option<PathBuf>,
     /// The path of each test's file, by the test's id; `None` if it could not be written.
     files: Arc<Mutex<BTreeMap<String, Option<PathBuf>>>>,
     /// In a replay, which writes no files, the paths recorded in the log.
@@ -76,11 +76,11 @@ pub struct FailedFiles {
 }
 
 impl FailedFiles {
-    /// Creates the set for one run. Its files are written to a subdirectory of `place`, next to
-    /// those of earlier runs.
-    pub fn below(place: Option<PathBuf>) -> Self {
+    /// Creates the set for one run. Its files are written to a subdirectory of `parent_dir`, next
+    /// to those of earlier runs.
+    pub fn below(parent_dir: Option<PathBuf>) -> Self {
         Self {
-            place,
+            parent_dir,
             ..Self::default()
         }
     }
@@ -104,7 +104,7 @@ impl FailedFiles {
         if let Some(recorded) = &self.recorded {
             return recorded.compiled_file(&case.id);
         }
-        let place = self.place.as_ref()?;
+        let parent_dir = self.parent_dir.as_ref()?;
         let mut files = flotilla_os::lock(&self.files);
         if let Some(known) = files.get(&case.id) {
             return known.clone();
@@ -113,10 +113,10 @@ impl FailedFiles {
             return None;
         }
         if files.is_empty() {
-            flotilla_os::create_dirs(place).ok()?;
-            remove_old(place);
+            flotilla_os::create_dirs(parent_dir).ok()?;
+            remove_old(parent_dir);
         }
-        let dir = place.join(std::process::id().to_string());
+        let dir = parent_dir.join(std::process::id().to_string());
         let written = write(&dir, root, case, recipe);
         let path = written
             .inspect_err(|error| {
@@ -129,8 +129,8 @@ impl FailedFiles {
 }
 
 /// Removes the files of all but the most recent runs. Best-effort: the next run tries again.
-pub(crate) fn remove_old(place: &Path) {
-    let Ok(entries) = place.read_dir() else {
+pub(crate) fn remove_old(parent_dir: &Path) {
+    let Ok(entries) = parent_dir.read_dir() else {
         return;
     };
     let changed =

@@ -255,7 +255,7 @@ impl Context {
 
 /// How much of a failure is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Extent {
+pub enum FailureDetail {
     /// All of it.
     Full,
     /// Only a note that this and later failures are omitted.
@@ -307,20 +307,20 @@ impl Reported {
 
     /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in
     /// the same way before.
-    pub fn add(&self, report: &TestReport) -> Extent {
+    pub fn add(&self, report: &TestReport) -> FailureDetail {
         let mut state = flotilla_os::lock(&self.state);
         if self.repeated
             && !state
                 .seen
                 .insert(format!("{} {}", report.id, report.outcome))
         {
-            return Extent::Nothing;
+            return FailureDetail::Nothing;
         }
         state.count = state.count.saturating_add(1);
         match state.count.checked_sub(self.limit) {
-            None | Some(0) => Extent::Full,
-            Some(1) => Extent::FirstOmitted,
-            Some(_) => Extent::Nothing,
+            None | Some(0) => FailureDetail::Full,
+            Some(1) => FailureDetail::FirstOmitted,
+            Some(_) => FailureDetail::Nothing,
         }
     }
 }

@@ -9,7 +9,7 @@ use flotilla_messages::output::cut_note;
 use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{Captured, Exit, Outcome, Reason, TestReport, is_vague, shell_words};
 
-use crate::results::context::{Context, Extent};
+use crate::results::context::{Context, FailureDetail};
 use crate::text::format::{clause, seconds};
 use crate::text::printable::printable;
 use crate::text::stream::{Console, Style};
@@ -18,7 +18,8 @@ use crate::text::stream::{Console, Style};
 /// Otherwise returns nothing.
 pub fn block(report: &TestReport, context: &Context, console: &Console) -> String {
     if report.as_expected {
-        return refuted(report, context, console) + &output_of_passed(report, context, console);
+        return peer_only_failure(report, context, console)
+            + &output_of_expected(report, context, console);
     }
     headed(
         &format!("=== {} ===", report.name),
@@ -41,10 +42,10 @@ pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Strin
 pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> String {
     let flaky = if report.flaky() { " (flaky)" } else { "" };
     let head = format!("=== {}{flaky} ===", report.name);
-    let mut text = refuted(report, context, console);
+    let mut text = peer_only_failure(report, context, console);
     for attempt in report.attempts() {
         if attempt.as_expected {
-            text += &output_of_passed(attempt, context, console);
+            text += &output_of_expected(attempt, context, console);
         } else {
             text += &headed(&head, attempt, context, console);
         }
@@ -54,7 +55,7 @@ pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Stri
 
 /// Renders a failure that only occurred on a peer. Failures caused by the peer's sandbox are
 /// reported in a notice instead.
-fn refuted(report: &TestReport, context: &Context, console: &Console) -> String {
+fn peer_only_failure(report: &TestReport, context: &Context, console: &Console) -> String {
     let attempt = match report.refuted.as_deref() {
         Some(attempt) if !attempt.as_expected && denial_note(attempt).is_none() => attempt,
         _ => return String::new(),
@@ -69,7 +70,7 @@ fn refuted(report: &TestReport, context: &Context, console: &Console) -> String 
 }
 
 /// Renders the output of a test with an expected result, if there is any and it was requested.
-fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> String {
+fn output_of_expected(report: &TestReport, context: &Context, console: &Console) -> String {
     if !context.shows.passed {
         return String::new();
     }
@@ -107,9 +108,9 @@ pub fn streams(report: &TestReport, console: &Console) -> String {
 
 fn headed(head: &str, report: &TestReport, context: &Context, console: &Console) -> String {
     match context.reported.add(report) {
-        Extent::Full => {}
-        Extent::FirstOmitted => return format!("{OMITTED_NOTE}\n"),
-        Extent::Nothing => return String::new(),
+        FailureDetail::Full => {}
+        FailureDetail::FirstOmitted => return format!("{OMITTED_NOTE}\n"),
+        FailureDetail::Nothing => return String::new(),
     }
     let head = console.styled(Style::Strong, head);
     let mut top = format!("{head}\n{}\n", expectation(report));

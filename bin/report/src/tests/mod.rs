@@ -197,10 +197,10 @@ fn summary(stop: StopReason) -> Summary {
 }
 
 /// Returns the event for a change in a peer's status.
-pub fn peer(name: &str, part: PeerRole) -> EventKind {
+pub fn peer(name: &str, role: PeerRole) -> EventKind {
     EventKind::Peer(PeerUpdate {
         peer: name.into(),
-        part,
+        role,
     })
 }
 

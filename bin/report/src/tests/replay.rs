@@ -361,10 +361,10 @@ fn other_kinds(
         EventKind::Pausing,
         EventKind::Notice(text()),
     ];
-    kinds.extend(parts.map(|part| {
+    kinds.extend(parts.map(|role| {
         EventKind::Peer(PeerUpdate {
             peer: place().to_string(),
-            part,
+            role,
         })
     }));
     kinds.extend(whys.map(|why| {

@@ -68,8 +68,8 @@ pub fn shortened(text: &str, columns: usize) -> Cow<'_, str> {
     let Some(room) = columns.checked_sub(1) else {
         return Cow::Borrowed("");
     };
-    let first = taken(text.chars(), room / 3);
-    let last = taken(text.chars().rev(), room - room / 3);
+    let first = fitting_bytes(text.chars(), room / 3);
+    let last = fitting_bytes(text.chars().rev(), room - room / 3);
     Cow::Owned(format!("{}…{}", &text[..first], &text[text.len() - last..]))
 }
 
@@ -78,12 +78,12 @@ pub fn cut(text: &str, columns: usize) -> Cow<'_, str> {
     if text.width() <= columns {
         return Cow::Borrowed(text);
     }
-    let kept = taken(text.chars(), columns.saturating_sub(1));
+    let kept = fitting_bytes(text.chars(), columns.saturating_sub(1));
     Cow::Owned(format!("{}…", &text[..kept]))
 }
 
 /// Returns the length in bytes of the leading characters that fit in `columns`.
-fn taken(chars: impl Iterator<Item = char>, columns: usize) -> usize {
+fn fitting_bytes(chars: impl Iterator<Item = char>, columns: usize) -> usize {
     let mut width = 0;
     let fit = chars.take_while(|char| {
         width += char.width().unwrap_or(0);

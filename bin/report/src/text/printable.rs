@@ -20,14 +20,14 @@ const RESET: &str = "\x1b[0m";
 /// the end.
 pub fn printable(text: &[u8], color: bool) -> Cow<'_, str> {
     let text = with_bytes_shown(text);
-    let acts = |char: char| is_harmful(char) && !matches!(char, '\n' | '\t');
-    if is_plain(&text) || !text.contains(acts) {
+    let needs_escaping = |char: char| is_harmful(char) && !matches!(char, '\n' | '\t');
+    if is_plain(&text) || !text.contains(needs_escaping) {
         return text;
     }
     let mut out = String::with_capacity(text.len());
     let mut rest = &*text;
     let mut colored = false;
-    while let Some(at) = rest.find(acts) {
+    while let Some(at) = rest.find(needs_escaping) {
         let (plain, from) = rest.split_at(at);
         out.push_str(plain);
         if let Some(sequence) = colors(from) {
@@ -86,9 +86,9 @@ pub fn is_in_github_actions() -> bool {
 
 /// Neutralises GitHub Actions workflow commands in complete lines.
 pub fn without_commands(text: &str) -> String {
-    let broken = CommandBreaker::default().pass(text.as_bytes());
+    let neutralised = CommandBreaker::default().pass(text.as_bytes());
     // Only ASCII was inserted, and only before ASCII, so the text is still valid UTF-8.
-    String::from_utf8_lossy(&broken).into_owned()
+    String::from_utf8_lossy(&neutralised).into_owned()
 }
 
 /// Neutralises GitHub Actions workflow commands in a stream: `::error::x` becomes `:\:error::x`,
@@ -183,17 +183,17 @@ mod tests {
     /// A test that printed `::add-mask::e` hid every "e" in the rest of the log.
     #[test]
     fn github_obeys_nothing_that_a_test_prints() {
-        for (text, broken) in [
+        for (text, neutralised) in [
             ("::add-mask::e\na::b", ":\\:add-mask::e\na::b"),
             (" \u{a0}\t::error::x", " \u{a0}\t:\\:error::x"),
             ("a\r::stop-commands::x", "a\r:\\:stop-commands::x"),
             ("a ##[error]x ###[b] #[c]", "a ##\\[error]x ###\\[b] #[c]"),
             ("a: b\n: :\n", "a: b\n: :\n"),
         ] {
-            assert_eq!(without_commands(text), broken);
+            assert_eq!(without_commands(text), neutralised);
             let mut stream = CommandBreaker::default();
             let bytewise: Vec<u8> = text.bytes().flat_map(|byte| stream.pass(&[byte])).collect();
-            assert_eq!(bytewise, broken.as_bytes(), "in pieces");
+            assert_eq!(bytewise, neutralised.as_bytes(), "in pieces");
         }
     }
 

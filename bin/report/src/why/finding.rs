@@ -232,7 +232,7 @@ impl<'a> TestSearch<'a> {
             .skipped_tests()
             .filter(|skipped| self.test.is(&skipped.name))
         {
-            let lifted = if skipped.skip.is_overridden_by_run_skipped() {
+            let override_hint = if skipped.skip.is_overridden_by_run_skipped() {
                 "; --run-skipped runs it"
             } else {
                 ""
@@ -240,7 +240,7 @@ impl<'a> TestSearch<'a> {
             self.found.push(self.finding(
                 &skipped.name,
                 SKIPPED,
-                Some(format!("{}{lifted}", skipped.skip)),
+                Some(format!("{}{override_hint}", skipped.skip)),
             ));
         }
     }
@@ -292,7 +292,7 @@ impl<'a> TestSearch<'a> {
                 .unwrap_or_default(),
             unexpected: !report.as_expected,
             expected: expectation
-                .map(flotilla_messages::Expectation::words)
+                .map(flotilla_messages::Expectation::outcome_names)
                 .unwrap_or_default(),
             expected_because: expectation
                 .and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
@@ -646,10 +646,10 @@ impl TurningPoint {
     }
 }
 
-fn median(runs: &[RunResult], counts: &dyn Fn(&RunResult) -> bool) -> Option<f64> {
+fn median(runs: &[RunResult], is_included: &dyn Fn(&RunResult) -> bool) -> Option<f64> {
     let mut times: Vec<f64> = runs
         .iter()
-        .filter(|one| counts(one))
+        .filter(|one| is_included(one))
         .filter_map(|one| one.duration)
         .collect();
     times.sort_by(f64::total_cmp);

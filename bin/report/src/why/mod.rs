@@ -384,10 +384,10 @@ pub fn some_of(names: &[String]) -> String {
 /// Groups `(text, name)` pairs by text, in order of first appearance.
 pub fn grouped(pairs: Vec<(String, String)>) -> Vec<(String, Vec<String>)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
-    let mut places = HashMap::new();
+    let mut indices = HashMap::new();
     for (text, name) in pairs {
-        let place = *places.entry(text.clone()).or_insert(groups.len());
-        match groups.get_mut(place) {
+        let index = *indices.entry(text.clone()).or_insert(groups.len());
+        match groups.get_mut(index) {
             Some((_, names)) => names.push(name),
             None => groups.push((text, vec![name])),
         }

@@ -105,7 +105,7 @@ impl Trails {
                 | Why::Serial
         );
         let present = if is_in_turn && place.peer().is_none() {
-            self.machines.present()
+            self.machines.joined_peer_count()
         } else {
             None
         };
@@ -119,7 +119,7 @@ impl Trails {
             peer: place.peer().map(String::from),
             attempt: *attempt,
             cause: why.word(),
-            is_obvious: self.machines.present().is_none()
+            is_obvious: self.machines.joined_peer_count().is_none()
                 && matches!(why, Why::Next { .. } | Why::Share { .. }),
             reason: format!("{why}{peers}"),
             listed: self.listings.get(listing).map_or(at, |(_, at)| *at),
@@ -144,16 +144,16 @@ impl Trails {
         report: &TestReport,
     ) -> (Vec<TrailStep>, Option<TimeSpent>) {
         let steps = self.in_flight.remove(&report.test).unwrap_or_default();
-        let counts = |step: &&TrailStep| {
+        let produced_verdict = |step: &&TrailStep| {
             (step.peer.as_deref(), step.attempt) == (report.place.peer(), report.attempt)
         };
         let spent = steps
             .first()
-            .zip(steps.iter().rfind(counts))
+            .zip(steps.iter().rfind(produced_verdict))
             .map(|(first, last)| {
                 let inputs = self
                     .machines
-                    .preparing(&report.place, first.listed..first.at);
+                    .preparation_time(&report.place, first.listed..first.at);
                 let [queued, sent, run] = [
                     report.times.queued,
                     report.times.transfer,
@@ -333,9 +333,9 @@ impl PeerActivity {
         }
     }
 
-    fn change(&mut self, at: f64, part: &PeerRole) {
+    fn change(&mut self, at: f64, role: &PeerRole) {
         let since = self.preparing.take();
-        match part {
+        match role {
             PeerRole::Asked => {
                 self.preparing = Some(at);
                 self.note_unused("it was contacted, but was not ready yet");
@@ -367,7 +367,7 @@ impl MachineUsage {
         let at = event.elapsed.as_secs_f64();
         match &event.kind {
             EventKind::RunStarted(header) => self.local_only.clone_from(&header.local_only),
-            EventKind::Peer(PeerUpdate { peer, part }) => self.peer(peer).change(at, part),
+            EventKind::Peer(PeerUpdate { peer, role }) => self.peer(peer).change(at, role),
             EventKind::Sending { peer, sent, total } => {
                 let peer = self.peer(peer);
                 if !peer.is_joined {
@@ -381,7 +381,7 @@ impl MachineUsage {
             }
             EventKind::Placed(placement) => {
                 if let Why::Confirmation { peer } = &placement.why {
-                    self.used(peer).rechecked += 1;
+                    self.mark_used(peer).rechecked += 1;
                 }
             }
             EventKind::Finished(report) => self.verdict(report),
@@ -395,7 +395,7 @@ impl MachineUsage {
             self.work(&attempt.place).busy += attempt.duration().as_secs_f64();
         }
         if let Some(peer) = report.differs_on() {
-            self.used(peer).differing.push(report.name.to_string());
+            self.mark_used(peer).differing.push(report.name.to_string());
         }
     }
 
@@ -403,7 +403,7 @@ impl MachineUsage {
         self.peers.entry(name.to_owned()).or_default()
     }
 
-    fn used(&mut self, name: &str) -> &mut PeerActivity {
+    fn mark_used(&mut self, name: &str) -> &mut PeerActivity {
         let peer = self.peer(name);
         peer.not_used = None;
         peer
@@ -411,20 +411,20 @@ impl MachineUsage {
 
     fn work(&mut self, place: &Place) -> &mut WorkDone {
         match place.peer() {
-            Some(name) => &mut self.used(name).work,
+            Some(name) => &mut self.mark_used(name).work,
             None => &mut self.local,
         }
     }
 
     /// Returns the number of peers currently running tests, or `None` if the run is local-only.
-    pub fn present(&self) -> Option<usize> {
+    pub fn joined_peer_count(&self) -> Option<usize> {
         self.local_only
             .is_none()
             .then(|| self.peers.values().filter(|peer| peer.is_joined).count())
     }
 
     /// Returns how much of a time span was spent preparing a machine.
-    pub fn preparing(&self, place: &Place, span: Range<f64>) -> f64 {
+    pub fn preparation_time(&self, place: &Place, span: Range<f64>) -> f64 {
         let peer = place.peer().and_then(|name| self.peers.get(name));
         peer.map_or(0.0, |peer| {
             (span.end.min(peer.prepared.end) - span.start.max(peer.prepared.start)).max(0.0)
@@ -536,7 +536,7 @@ mod tests {
         };
         let joined = EventKind::Peer(PeerUpdate {
             peer: "bob".into(),
-            part: PeerRole::Joined { sent: 0 },
+            role: PeerRole::Joined { sent: 0 },
         });
         let mut trails = Trails::default();
         for (second, kind) in (1..).zip([listed(2), listed(5), placed(1), joined, placed(2)]) {

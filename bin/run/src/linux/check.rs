@@ -51,7 +51,10 @@ async fn check_network(mut network: Network, needs: &NetworkNeeds<'_>) -> Machin
         None => Vec::new(),
     };
     let has_unusable = checks.iter().any(|row| !row.is_used)
-        || network.why_not.as_ref().is_some_and(|why| !why.is_expected);
+        || network
+            .why_no_peers
+            .as_ref()
+            .is_some_and(|why| !why.is_expected);
     rows.extend(checks);
     if let Some(address) = &needs.request.machines.launch.join.listen {
         let details = format!("those that join at {} during a run", address.text);
@@ -61,12 +64,12 @@ async fn check_network(mut network: Network, needs: &NetworkNeeds<'_>) -> Machin
             Ok::<_, String>(details),
         ));
     }
-    for PeerUpdate { peer, part } in std::mem::take(&mut network.unusable) {
-        if let PeerRole::Idle { reason } | PeerRole::Out { reason } = part {
+    for PeerUpdate { peer, role } in std::mem::take(&mut network.unusable) {
+        if let PeerRole::Idle { reason } | PeerRole::Out { reason } = role {
             rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
         }
     }
-    if let Some(why) = &network.why_not {
+    if let Some(why) = &network.why_no_peers {
         rows.push(ExecutorRow::new("other machines", "", Err(why)));
     } else if let Some(why) = &network.why_no_daemons
         && !why.is_expected
@@ -116,13 +119,13 @@ async fn check_target(
     match reach {
         Reach::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
-            let later = |text: String| match peers.after.map(|after| after.as_secs()) {
+            let with_join_note = |text: String| match peers.after.map(|after| after.as_secs()) {
                 None => format!("{text}; used if that saves time"),
                 Some(0) => text,
                 Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
             let checked = check_port(address, &peers.identity, keys, fits).await;
-            ExecutorRow::new(&name, "peerd", checked.map(later))
+            ExecutorRow::new(&name, "peerd", checked.map(with_join_note))
         }
         Reach::Worker(start) => {
             let by = match start {

@@ -63,7 +63,7 @@ pub struct Network {
     /// The peers, if any may be used.
     pub(super) peers: Option<PeersOptions>,
     /// Why no peers can be used.
-    pub why_not: Option<NoPeers>,
+    pub why_no_peers: Option<NoPeers>,
     /// Why peers with daemons are not used, when the run still has workers or a gateway.
     pub(super) why_no_daemons: Option<NoPeers>,
     /// Machines that the daemon has discovered but the run cannot use, with the reasons.
@@ -114,7 +114,7 @@ impl Reliance {
             PeersError::NoIdentity(_) => self == Self::Optional,
             PeersError::NoHome
             | PeersError::NoneUsable(_)
-            | PeersError::Connect(ConnectError::Nobody { .. }) => !self.is_requested(),
+            | PeersError::Connect(ConnectError::Unreachable { .. }) => !self.is_requested(),
             _ => false,
         };
         NoPeers {
@@ -235,18 +235,18 @@ impl Network {
             notice!("runner: peers are not used: {why}");
         }
         if let Some(why) = self
-            .why_not
+            .why_no_peers
             .take_if(|why| !why.is_expected && needs.slots == 0)
         {
             return Err(NoExecutors::NoSlots(why));
         }
         if let Some(build) = self.foreign.first()
             && self.can_run_no_build(needs)
-            && let Some(why) = self.why_not.take()
+            && let Some(why) = self.why_no_peers.take()
         {
             return Err(NoExecutors::Foreign(build.clone(), why));
         }
-        match &self.why_not {
+        match &self.why_no_peers {
             Some(why) if !self.foreign.is_empty() => {
                 for build in &self.foreign {
                     notice!("runner: warning: {build}, so its tests need peers, but: {why}");
@@ -260,7 +260,7 @@ impl Network {
     }
 
     /// Returns the numbers of the builds that this machine cannot run.
-    pub fn lacks(&self) -> Vec<u32> {
+    pub fn foreign_build_numbers(&self) -> Vec<u32> {
         self.foreign.iter().map(|build| build.number).collect()
     }
 
@@ -279,10 +279,10 @@ impl Network {
         let reliance = self.reliance(needs);
         match self.find_peers(needs, reliance).await {
             Ok(_) if needs.request.outputs.updates_expected => {
-                self.why_not = Some(reliance.no_peers(PeersError::WritesExpected));
+                self.why_no_peers = Some(reliance.no_peers(PeersError::WritesExpected));
             }
             Ok(peers) => self.peers = Some(peers),
-            Err(why) => self.why_not = Some(why),
+            Err(why) => self.why_no_peers = Some(why),
         }
     }
 
@@ -422,7 +422,7 @@ impl Network {
             .collect();
         let reasons: Vec<String> = peers
             .iter()
-            .filter_map(|peer| Some(format!("{}: {}", names.name(peer), unusable(peer)?)))
+            .filter_map(|peer| Some(format!("{}: {}", names.name(peer), why_unusable(peer)?)))
             .collect();
         let reasons = if reasons.is_empty() {
             String::new()
@@ -471,7 +471,7 @@ impl Network {
             let reason = error.to_string();
             self.unusable.push(PeerUpdate {
                 peer: name.clone(),
-                part: PeerRole::Out { reason },
+                role: PeerRole::Out { reason },
             });
         }
         Ok(targets)
@@ -503,7 +503,7 @@ impl Network {
         self.unusable
             .extend(found.targets.drain(affordable..).map(|target| PeerUpdate {
                 peer: target.name,
-                part: PeerRole::Idle {
+                role: PeerRole::Idle {
                     reason: "the limit of open files allows no more peers".into(),
                 },
             }));
@@ -545,7 +545,7 @@ impl Network {
         jobs: usize,
         timeout: Duration,
     ) -> Result<Vec<PeerView>, PeersError> {
-        let address = home.local_port(home.ports()?);
+        let address = home.local_endpoint(home.ports()?);
         let query = async {
             let mut client = Client::connect(address.clone(), identity).await?;
             let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
@@ -620,7 +620,7 @@ fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
 
 /// Returns why a trusted peer that is online cannot be used. Offline peers are not worth a message
 /// in every run.
-fn unusable(peer: &PeerView) -> Option<String> {
+fn why_unusable(peer: &PeerView) -> Option<String> {
     if peer.present && !peer.chain.is_empty() {
         peer.obstacle.clone()
     } else {
@@ -645,7 +645,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
         )
     });
     let status = |(peer, name): (&PeerView, String)| {
-        let part = match (unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
+        let role = match (why_unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
             (Some(reason), ..) => PeerRole::Out { reason },
             (None, obstacle, Some(remedy)) => PeerRole::Idle {
                 reason: format!("{obstacle}: {remedy}"),
@@ -654,7 +654,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerUpdate> {
                 reason: obstacle.clone(),
             },
         };
-        Some(PeerUpdate { peer: name, part })
+        Some(PeerUpdate { peer: name, role })
     };
     trusted
         .chain(untrusted.take(MAX_UNTRUSTED))
@@ -840,9 +840,9 @@ fn peers_within_limit(slots: usize, peers: usize, allow: impl Fn(u64) -> u64) ->
     const PER_PEER: u64 = 2;
     // The descriptors reserved for the rest of the process already cover this many peers.
     const FREE_PEERS: u64 = 8;
-    let taken = descriptors_for(slots) - FREE_PEERS * PER_PEER;
-    let limit = allow(taken.saturating_add(PER_PEER * peers as u64));
-    let fitting = (limit.saturating_sub(taken) / PER_PEER).max(1);
+    let reserved = descriptors_for(slots) - FREE_PEERS * PER_PEER;
+    let limit = allow(reserved.saturating_add(PER_PEER * peers as u64));
+    let fitting = (limit.saturating_sub(reserved) / PER_PEER).max(1);
     (fitting.min(peers as u64) as usize, limit)
 }
 

@@ -173,8 +173,9 @@ impl<'a> Rule<'a> {
         }
         let programs = &self.inputs.programs;
         if programs.iter().any(|program| program == path) {
-            let is_known = is_system_path(real) || is_in_path(path, real) || self.is_in_build(path);
-            return is_known && has_execute_bit(real);
+            let is_in_trusted_location =
+                is_system_path(real) || is_in_path(path, real) || self.is_in_build(path);
+            return is_in_trusted_location && has_execute_bit(real);
         }
         // A data file is allowed if it is next to its program. That is not enough if its directory
         // is inside the tree, because the tree can contain a link to anywhere.

@@ -251,8 +251,8 @@ impl Recording {
         {
             store.prune(number);
         }
-        // A run that ran out of time is less informative than the previous one, so keep that
-        // record.
+        // A repetition that the time limit cut short says less than the run before it, so keep the
+        // earlier record.
         let is_cut_short = matches!(&end.kind, EventKind::RunFinished(run) if run.summary.stopped == Some(StopReason::NoTimeLeft));
         if let (Some(store), Some(_), Some(replaced)) = (&self.store, self.number, self.replaced)
             && !is_cut_short

@@ -299,7 +299,7 @@ impl<'a> Reporters<'a> {
             return Err(ReportError::NotPlainListName(path.to_owned()));
         }
         let index = match tree {
-            Some((products, subject)) => known_list(path, subject, products)?,
+            Some((products, subject)) => expectations_index(path, subject, products)?,
             None => None,
         };
         self.writes_unread_list = index.is_none();
@@ -353,7 +353,7 @@ impl<'a> Reporters<'a> {
         if by_default && let Some(results) = &paths.json_report {
             schedule = schedule.or_else(|| log_beside(results, "test_schedule.log"));
             // V8's runner likewise omits this log if it cannot measure memory (without psutil).
-            if SystemMemory::is_known() {
+            if SystemMemory::is_supported() {
                 memory = memory.or_else(|| log_beside(results, "memory_stats.log"));
             }
         }
@@ -415,7 +415,7 @@ impl<'a> Reporters<'a> {
             recording: self.recording,
             last,
             end,
-            may_accept: !self.outputs.keeps_exit_code,
+            may_accept: !self.outputs.fails_despite_update,
         })
         .await
     }
@@ -463,7 +463,7 @@ pub fn report_files(request: &Request) -> ReportFiles {
             .flat_map(std::path::absolute)
             .filter(|list| list.is_file()),
     );
-    ReportFiles::for_tree(&request.root()).keeping(inputs)
+    ReportFiles::for_tree(&request.root()).protecting(inputs)
 }
 
 /// Deletes the reports of an earlier run, which would be mistaken for this run's if it were killed.
@@ -510,7 +510,7 @@ pub fn reserve_list(outputs: &Outputs, files: &mut ReportFiles) {
 ///
 /// # Errors
 /// Fails if that file is not a plain list.
-fn known_list(
+fn expectations_index(
     path: &Path,
     subject: &Subject,
     products: &Products,
@@ -566,7 +566,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let results = dir.path().join("r.json");
         assert_eq!(logs(&results, false), 0);
-        let all = 1 + usize::from(SystemMemory::is_known());
+        let all = 1 + usize::from(SystemMemory::is_supported());
         assert_eq!(logs(&results, true), all);
         assert!(dir.path().join("test_schedule.log").is_file());
         assert_eq!(dir.path().join("memory_stats.log").is_file(), all == 2);

@@ -18,13 +18,13 @@ pub enum BaselineError {
     Missing(PathBuf, #[source] io::Error),
     /// The file cannot be executed.
     #[error("invalid --baseline: {} is not a program", .0.display())]
-    NoProgram(PathBuf),
+    NotExecutable(PathBuf),
     /// The directory contains none of these programs.
     #[error("invalid --baseline: {} contains none of the programs that these tests need: {}", .0.display(), .1)]
     NoEngine(PathBuf, String),
     /// The path is not UTF-8, so it cannot be used as a command argument.
     #[error("invalid --baseline: {} is not UTF-8", .0.display())]
-    NotText(PathBuf),
+    NotUtf8(PathBuf),
 }
 
 /// Returns the baseline for the tests of `tree`.
@@ -40,7 +40,7 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
     let is_dir = path.metadata().map_err(missing)?.is_dir();
     let text = path
         .to_str()
-        .ok_or_else(|| BaselineError::NotText(path.clone()))?;
+        .ok_or_else(|| BaselineError::NotUtf8(path.clone()))?;
     let mut programs: Vec<String> = tree.programs().into_iter().map(name_of).collect();
     programs.sort();
     if is_dir {
@@ -54,7 +54,7 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
         });
     }
     if !has_execute_bit(&path) {
-        return Err(BaselineError::NoProgram(path));
+        return Err(BaselineError::NotExecutable(path));
     }
     Ok(Baseline {
         dir: path.parent().unwrap_or(&path).display().to_string(),

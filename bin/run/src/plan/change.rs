@@ -33,7 +33,7 @@ pub enum ChangeError {
     Read(PathBuf, #[source] io::Error),
     /// The file does not contain a diff.
     #[error("invalid --changes: {} is not a unified diff", .0.display())]
-    NoDiff(PathBuf),
+    NotADiff(PathBuf),
     /// The value is neither an existing file nor a git revision.
     #[error("invalid --changes: '{0}' is neither a file nor a revision: {1}")]
     Revision(String, #[source] GitError),
@@ -170,7 +170,7 @@ fn read_diff(path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
         .map_err(|source| ChangeError::Read(path.into(), source))?;
     let is_header = |line: &[u8]| line.starts_with(b"+++ ") || line.starts_with(b"diff ");
     if !diff.is_empty() && !diff.split(|byte| *byte == b'\n').any(is_header) {
-        return Err(ChangeError::NoDiff(path.into()));
+        return Err(ChangeError::NotADiff(path.into()));
     }
     Ok((diff.len() <= MAX_DIFF_BYTES).then_some(diff))
 }

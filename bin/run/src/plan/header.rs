@@ -23,7 +23,7 @@ pub fn header(products: &Products, parts: HeaderParts) -> RunHeader {
             .map(|description| build(description, parts.rules))
             .collect(),
         rounds: rounds(products.repeats()),
-        shuffle: products.shuffle(),
+        shuffle: products.shuffle_seed(),
         name_part: products.name_part().map(String::from),
         forecast: parts.forecast.then(|| forecast(products)),
         unused_rules: if parts.unused {

@@ -24,7 +24,7 @@ pub(super) fn check(
     for entry in &unmatched {
         lines.push(omitted::no_match_message(entry));
     }
-    let (not_excluded, idle) = products.ineffective_exclusions();
+    let (not_excluded, ineffective) = products.ineffective_exclusions();
     for entry in &not_excluded {
         lines.push(format!("--exclude: {}", omitted::no_match_message(entry)));
     }
@@ -37,7 +37,7 @@ pub(super) fn check(
     }
 
     if request.outputs.prints_header() {
-        for text in idle {
+        for text in ineffective {
             notice!(
                 "runner: warning: --exclude '{text}' has no effect: none of its tests is selected"
             );
@@ -91,7 +91,7 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
 /// mistake.
 fn help_for_unknown(unknown: &[String], selection: &Selection) -> Option<String> {
     let word = unknown.first()?;
-    if !selection.may_be_part || !word.chars().all(char::is_alphanumeric) {
+    if !selection.allows_substring || !word.chars().all(char::is_alphanumeric) {
         return None;
     }
     match &selection.tests[..] {
@@ -116,11 +116,11 @@ fn is_missing_from_path(engine: &Path, subject: &Subject) -> bool {
 }
 
 /// Adds the `--test-list` lines that contain the unknown names to the error.
-pub(super) fn with_places(error: PlanError, snapshot: &SelectionSnapshot) -> PlanError {
+pub(super) fn with_test_list_lines(error: PlanError, snapshot: &SelectionSnapshot) -> PlanError {
     let Some(list) = &snapshot.list else {
         return error;
     };
-    let places = list.places(error.unknown_names());
+    let places = list.lines_naming(error.unknown_names());
     if places.is_empty() {
         return error;
     }

@@ -104,8 +104,9 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     if snapshot.rerun.as_ref().is_some_and(LastRun::is_empty) {
         return Err(PlanError::NothingToRerun);
     }
-    Plan::new(setup, Arc::clone(&snapshot), request, intent)
-        .map_err(|error| matching::with_places(matching::explained(error, request), &snapshot))
+    Plan::new(setup, Arc::clone(&snapshot), request, intent).map_err(|error| {
+        matching::with_test_list_lines(matching::explained(error, request), &snapshot)
+    })
 }
 
 /// Whether the `--write-expectations` path would select tests if it were a TESTS argument.
@@ -119,7 +120,7 @@ fn names_tests(list: &Path, request: &Request) -> bool {
     let as_tests = Request {
         selection: Selection {
             tests: vec![list.to_string_lossy().into_owned()],
-            may_be_part: !list.exists(),
+            allows_substring: !list.exists(),
             ..Selection::default()
         },
         outputs: Outputs::default(),
@@ -201,13 +202,14 @@ impl Plan {
         if !request.policy.no_history {
             history = History::open(&self.products, request);
         }
-        let facts = OrderInputs {
+        let inputs = OrderInputs {
             known: history.as_ref().map(History::known),
             change: self.change(request)?,
             slots: wanted_slots(request.machines.jobs).get(),
             is_time_critical: false,
         };
-        let ordered = OrderedCases::new(Arc::clone(&self.products), Arc::clone(&self.cases), facts);
+        let ordered =
+            OrderedCases::new(Arc::clone(&self.products), Arc::clone(&self.cases), inputs);
         Ok(Some(ordered.entries().map(|entry| entry.id).collect()))
     }
 
@@ -217,13 +219,13 @@ impl Plan {
         if keeps_order(request) {
             return cases;
         }
-        let facts = OrderInputs {
+        let inputs = OrderInputs {
             known: self.for_run.history.as_ref().map(History::known),
             change: self.for_run.change.clone(),
             slots,
             is_time_critical: true,
         };
-        Arc::new(OrderedCases::new(Arc::clone(&self.products), cases, facts))
+        Arc::new(OrderedCases::new(Arc::clone(&self.products), cases, inputs))
     }
 
     /// Checks that the TESTS arguments match tests, and reports what is skipped.
@@ -251,7 +253,7 @@ impl Plan {
             {
                 notice!("runner: {}", name_part(word));
             }
-            omitted::skipped_by_name(products);
+            omitted::print_skipped_by_name(products);
         }
         Ok(())
     }
@@ -260,11 +262,14 @@ impl Plan {
     /// failed.
     fn runnable_cases(&self, request: &Request) -> Result<Arc<dyn Cases>, PlanError> {
         let mut cases = Arc::clone(&self.cases);
-        if self.names.any() {
+        if self.names.restricts_variants() {
             let names = self.names.clone();
             let products = Arc::clone(&self.products);
             let runs = Box::new(move |entry: &Entry| names.allow_id(&products, entry.id));
-            cases = Arc::new(SelectedCases { cases, runs });
+            cases = Arc::new(SelectedCases {
+                cases,
+                is_selected: runs,
+            });
         }
         if let Some(last) = &self.rerun {
             let selection = &request.selection;
@@ -272,7 +277,7 @@ impl Plan {
                 self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
             let whole = is_whole.then_some(&*self.products);
             let prints_notices = request.outputs.console.is_some();
-            cases = rerun::only_last(cases, last, whole, prints_notices)
+            cases = rerun::select_for_rerun(cases, last, whole, prints_notices)
                 .ok_or(OpenError::NothingFailed)?;
         }
         let wants_scores = !request.outputs.reports.conformance.is_empty();

@@ -73,14 +73,14 @@ impl PrintedNames {
 
     /// Like [`Self::allow`], for a test of the tree.
     pub fn allow_id(&self, tree: &Products, id: CaseId) -> bool {
-        !self.any()
+        !self.restricts_variants()
             || tree
                 .name_of(id)
                 .is_none_or(|name| self.allow(&name.path(), &name.variation()))
     }
 
     /// Whether any test is restricted to a variant.
-    pub fn any(&self) -> bool {
+    pub fn restricts_variants(&self) -> bool {
         !self.limits.is_empty()
     }
 
@@ -89,7 +89,7 @@ impl PrintedNames {
     /// there is no such variant. Returns the first name whose test exists but does not run in the
     /// given variant.
     pub fn resolve(&mut self, tree: &Products) -> Option<String> {
-        if !self.any() {
+        if !self.restricts_variants() {
             return None;
         }
         let mut variations: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();

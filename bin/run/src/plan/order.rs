@@ -36,9 +36,9 @@ const MAX_TEXT: usize = 40_000;
 /// better than chance, and the longest tests should start instead.
 const RELATED_ONE_IN: usize = 4;
 /// The assumed duration of a test with no history, as in the scheduler's table.
-const UNKNOWN_LENGTH: Duration = Duration::from_millis(100);
+const UNKNOWN_DURATION: Duration = Duration::from_millis(100);
 /// The assumed duration of a test with no history that is marked SLOW.
-const SLOW_LENGTH: Duration = Duration::from_secs(10);
+const SLOW_DURATION: Duration = Duration::from_secs(10);
 /// A long test should finish within this fraction of the run's ideal duration. The remainder is a
 /// margin for estimation errors.
 const IDEAL_SHARE: f64 = 0.8;
@@ -60,7 +60,7 @@ pub struct OrderInputs {
 pub struct OrderedCases {
     tree: Arc<Products>,
     cases: Arc<dyn Cases>,
-    facts: OrderInputs,
+    inputs: OrderInputs,
     /// Whether the entries are sorted at all. This and the order itself are computed only once, so
     /// that every iteration yields the same order.
     is_sorted: OnceLock<bool>,
@@ -90,16 +90,16 @@ struct TestFile {
     name: String,
     is_changed: bool,
     /// The file's modification time, in seconds since the Unix epoch.
-    written: Option<u64>,
+    modified: Option<u64>,
 }
 
 impl OrderedCases {
     /// Orders `cases`, which are some or all of the tests of `tree`.
-    pub fn new(tree: Arc<Products>, cases: Arc<dyn Cases>, facts: OrderInputs) -> Self {
+    pub fn new(tree: Arc<Products>, cases: Arc<dyn Cases>, inputs: OrderInputs) -> Self {
         Self {
             tree,
             cases,
-            facts,
+            inputs,
             is_sorted: OnceLock::new(),
             failed: OnceLock::new(),
             first: OnceLock::new(),
@@ -109,7 +109,7 @@ impl OrderedCases {
 
     /// Whether there is any information to improve on the discovery order.
     fn has_ordering_data(&self) -> bool {
-        let OrderInputs { known, change, .. } = &self.facts;
+        let OrderInputs { known, change, .. } = &self.inputs;
         let timeout = self.limit(HISTORY_TIMEOUT);
         let has_history = |known: &KnownResults| known.wait(timeout) && !known.is_empty();
         known.as_ref().is_some_and(has_history)
@@ -118,7 +118,7 @@ impl OrderedCases {
 
     /// Returns the timeout for a step: `in_a_run` if tests are waiting, and otherwise an hour.
     fn limit(&self, in_a_run: Duration) -> Duration {
-        if self.facts.is_time_critical {
+        if self.inputs.is_time_critical {
             in_a_run
         } else {
             Duration::from_secs(3600)
@@ -129,7 +129,7 @@ impl OrderedCases {
     /// first.
     fn failed(&self) -> &[Entry] {
         self.failed.get_or_init(|| {
-            let (Some(known), Some(_)) = (&self.facts.known, &self.facts.change) else {
+            let (Some(known), Some(_)) = (&self.inputs.known, &self.inputs.change) else {
                 return Vec::new();
             };
             let ids = known.failed_ids().iter().take(MAX_FOUND_BY_NAME);
@@ -156,7 +156,7 @@ impl OrderedCases {
     }
 
     fn has_failed(&self, history_key: u64) -> bool {
-        let known = self.facts.known.as_ref();
+        let known = self.inputs.known.as_ref();
         let last = known.and_then(|known| known.last(history_key));
         last.is_some_and(|last| last.has_failed)
     }
@@ -180,23 +180,23 @@ impl OrderedCases {
     }
 
     fn sorted(&self, entries: Vec<Entry>) -> Vec<Entry> {
-        let known = self.facts.known.as_ref();
+        let known = self.inputs.known.as_ref();
         let candidate = |entry: Entry| Candidate {
             entry,
             length: known
                 .and_then(|known| known.expected(entry.history_key))
                 .unwrap_or(if entry.slow {
-                    SLOW_LENGTH
+                    SLOW_DURATION
                 } else {
-                    UNKNOWN_LENGTH
+                    UNKNOWN_DURATION
                 }),
             score: 0.0,
         };
         let mut candidates: Vec<_> = entries.into_iter().map(candidate).collect();
-        if let Some(change) = &self.facts.change {
+        if let Some(change) = &self.inputs.change {
             self.find_likely(&mut candidates, change);
         }
-        arrange(candidates, self.facts.slots)
+        arrange(candidates, self.inputs.slots)
     }
 
     /// Assigns priorities and scores to the likely failures.
@@ -212,7 +212,7 @@ impl OrderedCases {
                     id: entry.id,
                     name,
                     is_changed: path.as_ref().is_some_and(|path| change.has_file(path)),
-                    written: path.as_deref().and_then(modified_time),
+                    modified: path.as_deref().and_then(modified_time),
                 });
             }
             file_of.push(files.len() - 1);
@@ -234,14 +234,14 @@ impl OrderedCases {
     }
 
     fn last_result(&self, entry: &Entry) -> Option<LastResult> {
-        self.facts.known.as_ref()?.last(entry.history_key)
+        self.inputs.known.as_ref()?.last(entry.history_key)
     }
 
     /// Returns a test's priority according to the history and the list of changed files.
     fn priority(&self, entry: &Entry, file: &TestFile, may_be_new: bool) -> Option<Priority> {
         match self.last_result(entry) {
             Some(last) if last.has_failed => Some(Priority::Failed),
-            Some(last) if file.written > Some(last.time) => Some(Priority::Edited),
+            Some(last) if file.modified > Some(last.time) => Some(Priority::Edited),
             _ if file.is_changed => Some(Priority::Edited),
             None if may_be_new => Some(Priority::New),
             _ => None,
@@ -305,8 +305,8 @@ impl Cases for OrderedCases {
 }
 
 fn modified_time(file: &Path) -> Option<u64> {
-    let written = file.metadata().ok()?.modified().ok()?;
-    Some(written.duration_since(UNIX_EPOCH).ok()?.as_secs())
+    let modified = file.metadata().ok()?.modified().ok()?;
+    Some(modified.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 /// Sorts tests into start order.

@@ -20,17 +20,21 @@ pub struct SelectedCases {
     /// All tests.
     pub cases: Arc<dyn Cases>,
     /// The predicate that selects the tests to run.
-    pub runs: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
+    pub is_selected: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
 }
 
 impl Cases for SelectedCases {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        Box::new(self.cases.entries().filter(|entry| (self.runs)(entry)))
+        Box::new(
+            self.cases
+                .entries()
+                .filter(|entry| (self.is_selected)(entry)),
+        )
     }
 
     fn entries_named(&self, names: &HashSet<&str>) -> Vec<Entry> {
         let mut found = self.cases.entries_named(names);
-        found.retain(&self.runs);
+        found.retain(&self.is_selected);
         found
     }
 
@@ -57,16 +61,16 @@ impl Cases for SelectedCases {
 
 /// Returns the `cases` that failed, were flaky or did not run last time, or `None` if there are
 /// none. With `prints_notices`, prints how many there are. If `cases` are all the tests of a tree
-/// (`whole`), also warns about failed tests that are not among them.
-pub fn only_last(
+/// (`unfiltered_tree`), also warns about failed tests that are not among them.
+pub fn select_for_rerun(
     cases: Arc<dyn Cases>,
     last: &LastRun,
-    whole: Option<&Products>,
+    unfiltered_tree: Option<&Products>,
     prints_notices: bool,
 ) -> Option<Arc<dyn Cases>> {
     let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
     let is_present = |id: &&String| present.contains(&history_key(id));
-    if prints_notices && let Some(tree) = whole {
+    if prints_notices && let Some(tree) = unfiltered_tree {
         warn_of_missing(
             last.failed
                 .iter()
@@ -82,15 +86,15 @@ pub fn only_last(
     } else {
         "last time"
     };
-    let line = rerunning(count(&last.failed), count(&last.unrun), when)?;
+    let line = rerun_message(count(&last.failed), count(&last.unrun), when)?;
     if prints_notices {
         Console::monochrome().line(&line);
     }
     let keys = last.keys();
-    let runs = move |entry: &Entry| keys.contains(&entry.history_key);
+    let is_selected = move |entry: &Entry| keys.contains(&entry.history_key);
     Some(Arc::new(SelectedCases {
         cases,
-        runs: Box::new(runs),
+        is_selected: Box::new(is_selected),
     }))
 }
 
@@ -235,7 +239,7 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
 
 /// Describes what `--rerun-failed` will run, or returns `None` if that is nothing. `when` refers to
 /// the earlier run, such as "last time".
-fn rerunning(failed: usize, unrun: usize, when: &str) -> Option<String> {
+fn rerun_message(failed: usize, unrun: usize, when: &str) -> Option<String> {
     let again = match (failed, unrun) {
         (0, 0) => return None,
         (0, _) => {
@@ -280,10 +284,10 @@ mod tests {
             (0, 9, "Running 9 tests that did not run last time."),
         ] {
             assert_eq!(
-                rerunning(failed, unrun, "last time").as_deref(),
+                rerun_message(failed, unrun, "last time").as_deref(),
                 Some(expected)
             );
         }
-        assert_eq!(rerunning(0, 0, "last time"), None);
+        assert_eq!(rerun_message(0, 0, "last time"), None);
     }
 }

@@ -73,7 +73,7 @@ impl TreeSetup {
         if let Some(dir) = &invocation.v8.sancov_dir {
             options.v8.sancov_dir = Some(preparation::coverage_dir(dir)?);
         }
-        options.lists = intent == Intent::List;
+        options.list_only = intent == Intent::List;
         let env = environment::for_tests(request, environment::LISTING_RULES);
         options.listings = Listings {
             runner: Some(command_runner(request, env).into()),
@@ -103,7 +103,7 @@ impl TreeSetup {
     /// # Errors
     /// A build cannot be read.
     pub fn history_file(&self, request: &Request) -> Result<Option<PathBuf>, PlanError> {
-        Ok(history::place(&self.describe()?, request))
+        Ok(history::file_path(&self.describe()?, request))
     }
 
     /// Opens the tree for each build. Their suites are listed in the background.
@@ -159,7 +159,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
             Some(BUILTIN) => Shell::Builtin,
             Some(path) => Shell::Path(path.into()),
         },
-        allow_substring: selection.may_be_part,
+        allow_substring: selection.allows_substring,
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout,

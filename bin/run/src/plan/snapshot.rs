@@ -116,7 +116,7 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
     }
     let configuration = history::configuration(&descriptions, request);
     let mut others = Vec::new();
-    if let Some(path) = history::place(&descriptions, request) {
+    if let Some(path) = history::file_path(&descriptions, request) {
         if let Some(last) = history::last_run(&path, &configuration)? {
             return Ok(last);
         }
@@ -138,7 +138,7 @@ fn flaky_names(setup: &TreeSetup, request: &Request) -> Result<Vec<String>, Plan
         return Err(PlanError::NoFlakyHistory);
     }
     let descriptions = setup.describe()?;
-    let Some(path) = history::place(&descriptions, request) else {
+    let Some(path) = history::file_path(&descriptions, request) else {
         return Ok(Vec::new());
     };
     Ok(history::flaky_names(

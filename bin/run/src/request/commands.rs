@@ -48,11 +48,11 @@ impl Request {
         start.extend(
             machines
                 .only(|option| !self.machines.no_network || option.field != "peer")
-                .words(here),
+                .args(here),
         );
         // Like --peer, these cannot be given together with --no-network.
         if !self.machines.no_network {
-            start.extend(Values::of(&self.machines.executors).words(here));
+            start.extend(Values::of(&self.machines.executors).args(here));
         }
         // The history records tolerated failures as failures, so the command would keep failing
         // without these options.
@@ -212,7 +212,7 @@ impl Request {
     fn result_affecting_args(&self, here: Option<&Path>) -> Vec<OsString> {
         let mut args = self.source_args();
         for values in self.result_affecting_values() {
-            args.extend(values.words(here));
+            args.extend(values.args(here));
         }
         args
     }
@@ -241,7 +241,7 @@ impl Request {
             self.given(|request| request.subject.values().and(Values::of(&request.machines)));
         given
             .only(|option| keys.contains(&option.key().as_str()))
-            .words(here)
+            .args(here)
     }
 
     /// Returns this request's `values` that differ from the configured settings.

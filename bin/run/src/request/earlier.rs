@@ -77,7 +77,7 @@ pub struct IdParts<'a> {
     /// The variant, with a detail such as `-strict`.
     pub variant: &'a str,
     /// The text after the variant, or an empty string.
-    pub more: &'a str,
+    pub suffix: &'a str,
 }
 
 impl<'a> IdParts<'a> {
@@ -87,10 +87,10 @@ impl<'a> IdParts<'a> {
             return Self {
                 path: id,
                 variant: "",
-                more: "",
+                suffix: "",
             };
         };
-        let (variant, more) = rest.split_once('.').unwrap_or((rest, ""));
+        let (variant, suffix) = rest.split_once('.').unwrap_or((rest, ""));
         // Strip the variant's index within the run.
         let variant = variant
             .rsplit_once('-')
@@ -98,7 +98,7 @@ impl<'a> IdParts<'a> {
         Self {
             path,
             variant,
-            more,
+            suffix,
         }
     }
 
@@ -182,7 +182,7 @@ impl TestList {
     }
 
     /// Returns `FILE:LINE: TEST` for each line whose test or suite is in `unknown`.
-    pub fn places(&self, unknown: &[String]) -> Vec<String> {
+    pub fn lines_naming(&self, unknown: &[String]) -> Vec<String> {
         let is_unknown = |test: &str| {
             let test = test.strip_prefix("./").unwrap_or(test);
             unknown

@@ -46,8 +46,8 @@ impl Environment {
     /// Returns the value of a variable.
     pub fn variable(&self, name: &str) -> Option<&OsStr> {
         let ignores_case = System::HOST == System::Windows;
-        for (known, value) in &*self.variables {
-            if known == name || (ignores_case && known.eq_ignore_ascii_case(name)) {
+        for (key, value) in &*self.variables {
+            if key == name || (ignores_case && key.eq_ignore_ascii_case(name)) {
                 return Some(value);
             }
         }

@@ -22,7 +22,7 @@ pub struct Outputs {
     /// Whether expected files are updated from what their tests print.
     pub updates_expected: bool,
     /// Whether the run fails even though its results were accepted, as in V8's runner.
-    pub keeps_exit_code: bool,
+    pub fails_despite_update: bool,
     /// The GitHub Actions step that receives annotations and a summary.
     pub github: Option<GithubStep>,
     /// Whether the results are written to the history.

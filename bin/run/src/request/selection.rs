@@ -21,7 +21,7 @@ pub struct Selection {
     /// The TESTS arguments as typed. None of them is an empty string.
     pub tests: Vec<String>,
     /// Whether a single-word TESTS argument may match as a substring of test names.
-    pub may_be_part: bool,
+    pub allows_substring: bool,
     /// The TESTS arguments that are also subcommand names, for the error message if they select
     /// nothing.
     pub subcommands: Vec<String>,

@@ -76,12 +76,12 @@ impl Execution<'_> {
         );
 
         let console = outputs.console.clone().unwrap_or_default();
-        let shown = report_context(request, &console, &self.plan, program);
+        let reporter_context = report_context(request, &console, &self.plan, program);
         let reporting = Reporting {
             request,
             outputs: &outputs,
             plan: &self.plan,
-            context: &shown,
+            context: &reporter_context,
             slots: executors.slots,
         };
         let reporters = reporting.start(Arc::clone(&cases), context)?;
@@ -94,14 +94,15 @@ impl Execution<'_> {
             .withhold_outputs(&reporters.files, request);
 
         // A run whose only output is the console is pointless once nobody is reading it.
-        let writes_files =
-            !reporters.files.is_empty() || shown.kept.is_some() || outputs.updates_expected;
+        let writes_files = !reporters.files.has_only_streams()
+            || reporter_context.kept.is_some()
+            || outputs.updates_expected;
         let stop = StopSource::Signals {
-            with_reader: outputs.console.is_some() && !writes_files,
+            stops_when_reader_leaves: outputs.console.is_some() && !writes_files,
             earlier: Box::new(move || signals.reason()),
         };
         let listeners = self.listeners(&reporters, &cases, &executors.network);
-        let options = self.options(&outputs, header, &shown, program, &mut executors);
+        let options = self.options(&outputs, header, &reporter_context, program, &mut executors);
         let (end, error) = match drive(options, cases, listeners, stop).await {
             Ok(end) => (self.with_cut_off(end), None),
             Err(error) => {
@@ -118,9 +119,9 @@ impl Execution<'_> {
 
         let writes_unread_list = reporters.writes_unread_list;
         let finished = reporters.finish(end).await;
-        let are_expected_now = finished.end.is_accepted && !writes_unread_list;
+        let are_results_accepted = finished.end.is_accepted && !writes_unread_list;
         let history = self.plan.for_run.history.take();
-        let is_history_written = history.is_none_or(|history| history.close(are_expected_now));
+        let is_history_written = history.is_none_or(|history| history.close(are_results_accepted));
         executors.network.close().await;
         // The history and the record share a directory and a disk, so one error message is enough.
         if is_history_written && let Some(why) = &finished.why_unrecorded {
@@ -142,7 +143,7 @@ impl Execution<'_> {
         };
         if console.is_continued {
             // The header is not printed again, so print the new shuffle seed separately.
-            if let Some(seed) = products.shuffle() {
+            if let Some(seed) = products.shuffle_seed() {
                 Console::monochrome().line(&random_order(seed));
             }
         } else if products.repeats().has_seeds() && !products.follows(Conventions::PASSES_SEED) {
@@ -220,7 +221,7 @@ impl Execution<'_> {
     }
 
     /// Returns the settings with which every executor runs tests.
-    fn exec_settings(&self, shown: &Context) -> ExecSettings {
+    fn exec_settings(&self, reporter_context: &Context) -> ExecSettings {
         let Request {
             invocation,
             policy,
@@ -236,8 +237,8 @@ impl Execution<'_> {
             },
             // Keep the output when updating, because even a test with the expected outcome may have
             // a stale expected file.
-            keep_passing_output: shown.shows.passed
-                || shown.shows.known
+            keep_passing_output: reporter_context.shows.passed
+                || reporter_context.shows.known
                 || outputs.updates_expected,
             memory: outputs.reports.json_report.is_some(),
             writes_expected: outputs.updates_expected,
@@ -253,7 +254,7 @@ impl Execution<'_> {
         &self,
         outputs: &Outputs,
         header: RunHeader,
-        shown: &Context,
+        reporter_context: &Context,
         program: &Path,
         executors: &mut Executors,
     ) -> RunOptions {
@@ -263,7 +264,7 @@ impl Execution<'_> {
         } = plan;
         let policy = &request.policy;
         let network = &mut executors.network;
-        let exec = self.exec_settings(shown);
+        let exec = self.exec_settings(reporter_context);
         let default_max_fail = if products.limits_failures() {
             MAX_FAILURES
         } else {
@@ -280,7 +281,7 @@ impl Execution<'_> {
         RunOptions {
             root: plan.root.clone(),
             jobs: executors.slots,
-            lacks: network.lacks(),
+            lacks: network.foreign_build_numbers(),
             builtin: shell_command(program),
             reaper: Some(reaper_command(program)),
             env: environment::for_tests(request, products.environment_rules()),
@@ -293,7 +294,7 @@ impl Execution<'_> {
                 engines: fixed_engines(products, request),
                 library_path: environment::library_path(request),
                 cache: request.cache_directory().map(|dir| dir.join("engines")),
-                allow: policy.allows_changing_inputs,
+                allow_engine_changes: policy.allows_changing_inputs,
             },
 
             exit_after_failures: NonZeroU64::new(policy.max_fail.unwrap_or(default_max_fail)),
@@ -323,7 +324,7 @@ impl Execution<'_> {
             peers: network.peer_source(),
             unusable_peers: std::mem::take(&mut network.unusable),
             header: RunHeader {
-                local_only: network.why_not.take().map(|why| why.to_string()),
+                local_only: network.why_no_peers.take().map(|why| why.to_string()),
                 ..header
             },
         }

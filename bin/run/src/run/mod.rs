@@ -102,8 +102,8 @@ fn finish_with_error(
         }
     };
     // If the tests have no scores, leave the `--conformance` file untouched.
-    let has_scores = !matches!(error, RunError::Plan(PlanError::NoConformance));
-    let record = unstarted::finish(request, context, end, has_scores);
+    let writes_conformance = !matches!(error, RunError::Plan(PlanError::NoConformance));
+    let record = unstarted::finish(request, context, end, writes_conformance);
     if has_console && record.end.summary.stopped == Some(StopReason::NothingToRerun) {
         Console::monochrome().line(&error.to_string());
     }

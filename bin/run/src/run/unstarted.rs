@@ -18,12 +18,12 @@ use crate::plan::TreeSetup;
 use crate::request::Request;
 
 /// Writes the reports for a run that stopped with `end`, including the `--conformance` files if
-/// `has_scores`.
+/// `writes_conformance`.
 pub(super) fn finish(
     request: &Request,
     context: &RunContext,
     end: RunEnd,
-    has_scores: bool,
+    writes_conformance: bool,
 ) -> RunRecord {
     let outputs = &request.outputs;
     let mut files = report_files(request);
@@ -33,7 +33,7 @@ pub(super) fn finish(
     let cases = Arc::new(RecordedCases::default());
     let mut reporters = Reporters::new(outputs, &report_context, cases.clone(), files);
     reporters.add_reports();
-    if has_scores {
+    if writes_conformance {
         reporters.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()));
     }
     if outputs
@@ -57,8 +57,9 @@ pub(super) fn finish(
         end.conclusion().exit_code,
         ExitCode::Usage | ExitCode::Success
     );
-    let has_files =
-        !reporters.files.is_empty() || outputs.live.events.is_some() || outputs.live.html.is_some();
+    let has_files = !reporters.files.has_only_streams()
+        || outputs.live.events.is_some()
+        || outputs.live.html.is_some();
     let store = if is_uninteresting && !has_files {
         None
     } else {

@@ -160,8 +160,8 @@ fn archs_with_modes(builds: &Builds) -> Result<Vec<ArchAndMode>, BuildsError> {
 /// # Errors
 /// [`BuildsError::Missing`], with the build's label.
 pub fn check(choice: &Choice, tree: &Tree, options: &Options) -> Result<(), BuildsError> {
-    let anywhere = options.shell != Shell::FromTree || options.suites.shell_dir.is_some();
-    if anywhere || tree.description().build_dir.is_some() {
+    let has_explicit_shell = options.shell != Shell::FromTree || options.suites.shell_dir.is_some();
+    if has_explicit_shell || tree.description().build_dir.is_some() {
         return Ok(());
     }
     Err(BuildsError::Missing {

@@ -90,15 +90,15 @@ pub fn print_tree_notices(tree: &Products, selectors: &[String], typed: &[String
 const MAX_SKIPPED: usize = 10;
 
 /// Prints why tests that were requested by name do not run.
-pub fn skipped_by_name(tree: &Products) {
+pub fn print_skipped_by_name(tree: &Products) {
     let skipped = tree.skipped_by_name();
     for SkippedTest { name, skip, .. } in skipped.iter().take(MAX_SKIPPED) {
-        let lifted = if skip.is_overridden_by_run_skipped() {
+        let override_hint = if skip.is_overridden_by_run_skipped() {
             "; --run-skipped runs it"
         } else {
             ""
         };
-        notice!("runner: skipped: {}: {skip}{lifted}", name.path());
+        notice!("runner: skipped: {}: {skip}{override_hint}", name.path());
     }
     if skipped.len() > MAX_SKIPPED {
         let more = skipped.len() - MAX_SKIPPED;
@@ -118,9 +118,9 @@ pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -
         exit_code: REFUSED,
     };
     let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
-    let by_default = select_across_suites(tree, selectors);
+    let skips_by_default = select_across_suites(tree, selectors);
     let missing = selection.options.missing;
-    if missing.map_or(by_default, |missing| missing == OnMissing::Skip) {
+    if missing.map_or(skips_by_default, |missing| missing == OnMissing::Skip) {
         return omissions;
     }
     let unbuilt: BTreeSet<String> = tree
@@ -166,7 +166,7 @@ impl Reporter for OmittedReporter {
 
 impl OmittedReporter {
     fn report(&self) {
-        not_understood(self.tree.gaps().not_understood);
+        print_not_understood(self.tree.gaps().not_understood);
         let mut reasons = self.tree.unsupported_counts();
         reasons.sort_by_key(|(_, tests)| Reverse(*tests));
         let others = reasons.split_off(if self.is_verbose {
@@ -197,7 +197,7 @@ impl OmittedReporter {
 }
 
 /// Prints how many parts of a tree were not understood, if any.
-pub fn not_understood(parts: usize) {
+pub fn print_not_understood(parts: usize) {
     let message = match parts {
         0 => return,
         1 => "1 part of this checkout was not understood: see the warning.".to_owned(),
@@ -217,16 +217,16 @@ pub fn no_match_message(unmatched: &Unmatched) -> String {
 /// The external data that one suite needs.
 struct Data {
     /// The data's directory, relative to the test root. The first component is the suite.
-    place: &'static str,
-    /// A directory in `place` that exists if the data is present. Empty means `place` itself.
-    holds: &'static str,
+    dir: &'static str,
+    /// A directory in `dir` that exists if the data is present. Empty means `dir` itself.
+    marker_dir: &'static str,
     /// Where to get it.
     source: DataSource,
 }
 
 impl Data {
     fn suite(&self) -> &'static str {
-        self.place.split('/').next().unwrap_or_default()
+        self.dir.split('/').next().unwrap_or_default()
     }
 }
 
@@ -243,54 +243,54 @@ enum DataSource {
 /// replaced by mirrors of the same data.
 const ALL_DATA: [Data; 9] = [
     Data {
-        place: "test262/data",
-        holds: "test",
+        dir: "test262/data",
+        marker_dir: "test",
         source: DataSource::Git("https://github.com/tc39/test262.git"),
     },
     Data {
-        place: "test262/harness",
-        holds: "src",
+        dir: "test262/harness",
+        marker_dir: "src",
         source: DataSource::Git("https://github.com/test262-utils/test262-harness-py.git"),
     },
     Data {
-        place: "mozilla/data",
-        holds: "js1_5",
+        dir: "mozilla/data",
+        marker_dir: "js1_5",
         source: DataSource::Git(
             "https://chromium.googlesource.com/v8/deps/third_party/mozilla-tests.git",
         ),
     },
     Data {
-        place: "benchmarks/data",
-        holds: "octane",
+        dir: "benchmarks/data",
+        marker_dir: "octane",
         source: DataSource::Git(
             "https://chromium.googlesource.com/v8/deps/third_party/benchmarks.git",
         ),
     },
     Data {
-        place: "simdjs/data",
-        holds: "src",
+        dir: "simdjs/data",
+        marker_dir: "src",
         source: DataSource::Git(
             "https://chromium.googlesource.com/external/github.com/tc39/ecmascript_simd.git",
         ),
     },
     Data {
-        place: "promises-aplus/promises-tests",
-        holds: "lib",
+        dir: "promises-aplus/promises-tests",
+        marker_dir: "lib",
         source: DataSource::Git("https://github.com/promises-aplus/promises-tests.git"),
     },
     Data {
-        place: "wasm-spec-tests/tests",
-        holds: "",
+        dir: "wasm-spec-tests/tests",
+        marker_dir: "",
         source: DataSource::Bucket("v8-wasm-spec-tests"),
     },
     Data {
-        place: "wasm-js/tests",
-        holds: "",
+        dir: "wasm-js/tests",
+        marker_dir: "",
         source: DataSource::Bucket("v8-wasm-spec-tests"),
     },
     Data {
-        place: "wasm-js/data",
-        holds: "test",
+        dir: "wasm-js/data",
+        marker_dir: "test",
         source: DataSource::Git("https://github.com/WebAssembly/spec.git"),
     },
 ];
@@ -298,7 +298,7 @@ const ALL_DATA: [Data; 9] = [
 /// Returns the data directories, relative to the test root. These are often symlinks to a copy that
 /// several trees share.
 pub fn data_dirs() -> impl Iterator<Item = &'static str> {
-    ALL_DATA.iter().map(|data| data.place)
+    ALL_DATA.iter().map(|data| data.dir)
 }
 
 /// A suite whose data is missing.
@@ -320,7 +320,7 @@ pub fn missing_data(
     let is_absent = |data: &&Data| {
         wanted(data.suite())
             && test_root.join(data.suite()).is_dir()
-            && !test_root.join(data.place).join(data.holds).is_dir()
+            && !test_root.join(data.dir).join(data.marker_dir).is_dir()
     };
     let absent: Vec<&Data> = ALL_DATA.iter().filter(is_absent).collect();
     if absent.is_empty() {
@@ -331,7 +331,7 @@ pub fn missing_data(
     // and a repository.
     let mut without_data = Vec::new();
     for data in absent {
-        let does_not_apply = match data.place {
+        let does_not_apply = match data.dir {
             "wasm-js/tests" => !test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
             "wasm-js/data" => test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
             "test262/harness" => !deps.contains("test/test262/harness"),
@@ -349,7 +349,7 @@ pub fn missing_data(
 
 fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> String {
     let suite = data.suite();
-    let path = test_root.join(data.place);
+    let path = test_root.join(data.dir);
     let path = path
         .strip_prefix(root)
         .unwrap_or(&path)
@@ -357,8 +357,8 @@ fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> Strin
         .to_string();
     match data.source {
         DataSource::Git(url) => {
-            let at = revision_in_deps(deps, &format!("test/{}", data.place));
-            let checkout = clause(&format!(" && git -C {path} checkout "), at, "");
+            let revision = revision_in_deps(deps, &format!("test/{}", data.dir));
+            let checkout = clause(&format!(" && git -C {path} checkout "), revision, "");
             format!("the suite {suite} lacks {path}; to fetch it: git clone {url} {path}{checkout}")
         }
         DataSource::Bucket(bucket) => {
@@ -372,12 +372,12 @@ fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> Strin
 }
 
 /// Returns the commit that `DEPS` pins for a path: the 40 hexadecimal digits after the path.
-fn revision_in_deps<'a>(deps: &'a str, place: &str) -> Option<&'a str> {
+fn revision_in_deps<'a>(deps: &'a str, dir: &str) -> Option<&'a str> {
     const LENGTH: usize = 40;
     let rest = [
-        format!("'{place}'"),
-        format!("\"{place}\""),
-        format!("/{place}\""),
+        format!("'{dir}'"),
+        format!("\"{dir}\""),
+        format!("/{dir}\""),
     ]
     .iter()
     .find_map(|name| deps.find(name.as_str()).map(|at| at + name.len()))

@@ -375,7 +375,7 @@ impl Bisection<'_> {
 
     fn runs_per_commit(&self, search: &Search) -> u32 {
         let rate = self.question.lowest_rate();
-        rate.runs_per_commit(search.size(), search.bad_steps())
+        rate.runs_per_commit(search.size(), search.bad_commit_count())
     }
 
     /// Checks out, builds and tests a commit, and prints the result.

@@ -52,7 +52,7 @@ pub enum BisectError {
     #[error("invalid --good: there is no revision '{0}'")]
     NoRevision(String),
     #[error("invalid --good: '{0}' is not an ancestor of the commit that is checked out")]
-    NoAncestor(String),
+    NotAncestor(String),
     #[error("cannot test the commit that is checked out: {0}")]
     Untestable(String),
     #[error("nothing to bisect: no test failed in the last run")]
@@ -106,7 +106,7 @@ impl BisectError {
             | Self::InProgress(_)
             | Self::Unfinished(_)
             | Self::NoRevision(_)
-            | Self::NoAncestor(_)
+            | Self::NotAncestor(_)
             | Self::Untestable(_)
             | Self::NothingFailed
             | Self::NoFailure(_)

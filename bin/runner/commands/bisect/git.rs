@@ -27,7 +27,7 @@ const SETTINGS: [&str; 6] = [
 
 /// Environment variables that would redirect git to another repository or change how it interprets
 /// paths.
-const VARIABLES: [&str; 9] = [
+const UNSET_VARIABLES: [&str; 9] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
     "GIT_INDEX_FILE",
@@ -319,7 +319,7 @@ impl Repository {
         let first = argv.len();
         argv.extend(words.into_iter().map(|word| word.as_ref().to_owned()));
         let command = argv.get(first).cloned().unwrap_or_default();
-        let unset_env = VARIABLES.map(String::from);
+        let unset_env = UNSET_VARIABLES.map(String::from);
         run_git(&argv, &command.to_string_lossy(), dir, &unset_env)
     }
 
@@ -330,7 +330,7 @@ impl Repository {
         let words = ["git", "init", "--quiet", "--template=", &format];
         let mut argv = words.map(OsString::from).to_vec();
         argv.push(self.top.join(path).into());
-        run_git(&argv, "init", &self.top, &VARIABLES.map(String::from))?;
+        run_git(&argv, "init", &self.top, &UNSET_VARIABLES.map(String::from))?;
         Ok(())
     }
 }

@@ -52,7 +52,7 @@ impl History {
         };
         let command = ["merge-base", "--is-ancestor", &commit, &self.start];
         if commit == self.start || self.repository.run(command).is_err() {
-            return Err(BisectError::NoAncestor(revision.into()));
+            return Err(BisectError::NotAncestor(revision.into()));
         }
         Ok(commit)
     }

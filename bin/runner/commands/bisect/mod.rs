@@ -114,10 +114,10 @@ pub(super) fn main(
     matches: &ArgMatches,
     environment: &Environment,
 ) -> Result<ExitCode, CommandError> {
-    let own: BisectArgs = from_matches(matches);
+    let bisect_args: BisectArgs = from_matches(matches);
     flotilla_os::process::keep_child_status().map_err(BisectError::from)?;
     let here = environment.here.as_deref().unwrap_or(Path::new("."));
-    let Some(build) = &own.build else {
+    let Some(build) = &bisect_args.build else {
         return Ok(reset(here)?);
     };
     let args: args::Args = from_matches(matches);
@@ -138,9 +138,9 @@ pub(super) fn main(
         }
         request.selection.snapshot = Some(snapshot);
     }
-    let timeout = Duration::from_secs(own.build_timeout.into());
+    let timeout = Duration::from_secs(bisect_args.build_timeout.into());
     let mut build = Build::new(build, timeout, &reaper_command(environment.program.path()?))?;
-    let result = bisect(request, &own, &mut build, here);
+    let result = bisect(request, &bisect_args, &mut build, here);
     build.finish();
     Ok(result?)
 }

@@ -272,7 +272,7 @@ impl Pinned {
         if self.shell.as_deref() == Some(path) {
             return false;
         }
-        let is_upstream_runner = |name: &OsStr| UPSTREAM_RUNNER.iter().any(|own| name == *own);
+        let is_upstream_runner = |name: &OsStr| UPSTREAM_RUNNER.iter().any(|part| name == *part);
         if path.iter().rev().take(2).any(is_upstream_runner) {
             return false;
         }

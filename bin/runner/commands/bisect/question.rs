@@ -135,7 +135,7 @@ impl Question {
                     continue;
                 };
                 match self.position(test, failure) {
-                    Some(known) => self.symptoms[known].add(failure),
+                    Some(index) => self.symptoms[index].add(failure),
                     None => self.symptoms.push(Symptom {
                         test: test.clone(),
                         failure: Failure::clone(failure),
@@ -160,7 +160,7 @@ impl Question {
     /// Whether a failure at another commit matches one at the starting commit. An earlier failed
     /// check, or different final lines next to a printed error, may indicate another bug, unless
     /// they also varied between runs at the starting commit.
-    fn is_known(&self, test: &str, failure: &Failure) -> bool {
+    fn matches_symptom(&self, test: &str, failure: &Failure) -> bool {
         let Some(index) = self.position(test, failure) else {
             return false;
         };
@@ -200,8 +200,8 @@ impl Question {
     /// Returns a test that has failed in at least `ways` different ways, if any.
     pub fn test_with_distinct_failures(&self, ways: usize) -> Option<String> {
         self.tests().into_iter().find(|test| {
-            let own = self.symptoms.iter().filter(|symptom| symptom.test == *test);
-            own.count() >= ways
+            let of_test = self.symptoms.iter().filter(|symptom| symptom.test == *test);
+            of_test.count() >= ways
         })
     }
 
@@ -230,7 +230,7 @@ impl Question {
             for sample in samples.get(&test).into_iter().flatten() {
                 match sample {
                     Sample::Passed => passes += 1,
-                    Sample::Failed(failure) if self.is_known(&test, failure) => {
+                    Sample::Failed(failure) if self.matches_symptom(&test, failure) => {
                         return Finding::SameFailure(test);
                     }
                     Sample::Failed(failure) => {

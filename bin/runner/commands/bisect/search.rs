@@ -99,7 +99,7 @@ impl Search {
     }
 
     /// Returns the number of commits judged bad, excluding the starting commit.
-    pub fn bad_steps(&self) -> usize {
+    pub fn bad_commit_count(&self) -> usize {
         let earlier = self.commits.iter().rev().skip(1);
         earlier
             .filter(|commit| commit.mark == Some(Mark::Bad))

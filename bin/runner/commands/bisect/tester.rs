@@ -29,7 +29,7 @@ pub enum TestRound {
 /// Runs tests without recording anything, so that results from old commits do not pollute the
 /// history.
 pub struct Tester<'a> {
-    start: Request,
+    request: Request,
     context: &'a RunContext,
     /// Masks for the output that varies between occurrences of the same failure. Set once the tests
     /// have been planned.
@@ -65,7 +65,7 @@ impl<'a> Tester<'a> {
             ..Outputs::default()
         };
         Self {
-            start: Request {
+            request: Request {
                 selection,
                 invocation,
                 policy,
@@ -93,12 +93,12 @@ impl<'a> Tester<'a> {
 
     /// Returns the directory that contains the suites.
     pub fn test_root(&self) -> PathBuf {
-        omitted::test_root(&self.start.subject)
+        omitted::test_root(&self.request.subject)
     }
 
     /// Plans the tests that the user has selected, and returns their files.
     pub fn files(&mut self) -> Result<TestFiles, BisectError> {
-        let request = &self.start;
+        let request = &self.request;
         let subject = &request.subject;
         let plan = match self.context.plan(request, Intent::Check) {
             Ok(plan) => plan,
@@ -110,7 +110,7 @@ impl<'a> Tester<'a> {
         let temp_dir = request.invocation.temp_dir.clone();
         let temp_dir = temp_dir.unwrap_or_else(std::env::temp_dir);
         self.masks = Some(Masks::new(&subject.root, &engines, &temp_dir));
-        let history_file = history::place(&plan.products.descriptions(), request);
+        let history_file = history::file_path(&plan.products.descriptions(), request);
         self.store = history_file.as_deref().map(RecordStore::beside);
 
         let entries = plan.cases.entries();
@@ -136,7 +136,7 @@ impl<'a> Tester<'a> {
         runs: u32,
         ends_at_failure: bool,
     ) -> Result<TestRound, BisectError> {
-        let has_seed = self.start.invocation.random_seed.is_some();
+        let has_seed = self.request.invocation.random_seed.is_some();
         let repeats = match NonZeroU32::new(runs).filter(|runs| runs.get() > 1) {
             Some(runs) if has_seed => Repeats::Same(runs),
             Some(runs) => Repeats::Seeds(runs),
@@ -148,9 +148,9 @@ impl<'a> Tester<'a> {
                 repeats,
                 no_history: true,
                 max_fail: Some(ends_at_failure.into()),
-                ..self.start.policy.clone()
+                ..self.request.policy.clone()
             },
-            ..self.start.clone()
+            ..self.request.clone()
         };
         let record = flotilla_run::run(&request, self.context);
         self.check_signal()?;
@@ -168,7 +168,7 @@ impl<'a> Tester<'a> {
 
     /// Returns a selection of the named tests, or the user's selection if there are none.
     fn selection(&self, tests: &[String]) -> Selection {
-        let selection = self.start.selection.clone();
+        let selection = self.request.selection.clone();
         if tests.is_empty() {
             return selection;
         }
@@ -176,7 +176,7 @@ impl<'a> Tester<'a> {
         // at another commit.
         Selection {
             tests: tests.to_vec(),
-            may_be_part: false,
+            allows_substring: false,
             test_list: None,
             exclude: Vec::new(),
             filters: Vec::new(),

@@ -39,27 +39,27 @@ pub struct TraceArgs {
 }
 
 /// Writes the HTML report of a run.
-pub fn report(place: &Records, args: &ReportArgs) -> Result<ExitCode, CommandError> {
-    let reader = place.open(&args.run)?;
+pub fn report(records: &Records, args: &ReportArgs) -> Result<ExitCode, CommandError> {
+    let reader = records.open(&args.run)?;
     let against = args
         .against
         .as_ref()
-        .map(|run| place.open(run))
+        .map(|run| records.open(run))
         .transpose()?;
     // A log opened from a file has no previous runs, and needs no checkout.
-    let store = reader.number().map(|_| place.store()).transpose()?;
+    let store = reader.number().map(|_| records.store()).transpose()?;
     let path = output(args.html.as_deref(), &reader, "html")?;
     let html = page_of(reader, against, store.as_ref())?;
-    let code = write_file(place, &path, |file| file.write(html.as_bytes()))?;
+    let code = write_file(records, &path, |file| file.write(html.as_bytes()))?;
     if args.open && code == ExitCode::Success {
-        open_in_browser(&path, place.environment);
+        open_in_browser(&path, records.environment);
     }
     Ok(code)
 }
 
 /// Writes the trace of a run.
-pub fn trace(place: &Records, args: &TraceArgs) -> Result<ExitCode, CommandError> {
-    let (reader, path) = place.open_with_output(&args.run, args.file.as_deref(), "trace.json")?;
+pub fn trace(records: &Records, args: &TraceArgs) -> Result<ExitCode, CommandError> {
+    let (reader, path) = records.open_with_output(&args.run, args.file.as_deref(), "trace.json")?;
     let trace = trace_of(reader)?;
-    write_file(place, &path, |file| file.write(trace.as_bytes()))
+    write_file(records, &path, |file| file.write(trace.as_bytes()))
 }

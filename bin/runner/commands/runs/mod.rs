@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use self::html::{ReportArgs, TraceArgs, report, trace};
 use self::records::write_file;
-pub use self::records::{RecordPlace, Records};
+pub use self::records::{RecordLocationArgs, Records};
 use self::replay::{ReplayArgs, replay};
 use super::error::CommandError;
 use super::output::print;
@@ -53,7 +53,7 @@ struct RunsCli {
     #[command(subcommand)]
     command: Option<RunsCommand>,
     #[command(flatten)]
-    place: RecordPlace,
+    location: RecordLocationArgs,
     #[command(flatten)]
     sandbox: SandboxArgs,
 }
@@ -118,23 +118,25 @@ pub fn command() -> Command {
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let RunsCli { command, place, .. } = from_matches(matches);
-    let place = Records::new(place, environment);
+    let RunsCli {
+        command, location, ..
+    } = from_matches(matches);
+    let records = Records::new(location, environment);
     match command.unwrap_or(RunsCommand::List { json: false }) {
-        RunsCommand::List { json } => list(&place, json),
-        RunsCommand::Replay(args) => replay(&place, &args),
-        RunsCommand::Report(args) => report(&place, &args),
-        RunsCommand::Trace(args) => trace(&place, &args),
-        RunsCommand::Diff(args) => compare(&place, &args),
-        RunsCommand::Export { run, file } => export(&place, &run, file.as_deref()),
-        RunsCommand::Import { log } => import(&place, log),
-        RunsCommand::Merge { runs } => merge(&place, &runs),
+        RunsCommand::List { json } => list(&records, json),
+        RunsCommand::Replay(args) => replay(&records, &args),
+        RunsCommand::Report(args) => report(&records, &args),
+        RunsCommand::Trace(args) => trace(&records, &args),
+        RunsCommand::Diff(args) => compare(&records, &args),
+        RunsCommand::Export { run, file } => export(&records, &run, file.as_deref()),
+        RunsCommand::Import { log } => import(&records, log),
+        RunsCommand::Merge { runs } => merge(&records, &runs),
     }
 }
 
-fn compare(place: &Records, args: &DiffArgs) -> Result<ExitCode, CommandError> {
+fn compare(records: &Records, args: &DiffArgs) -> Result<ExitCode, CommandError> {
     let results = |run| -> Result<Results, CommandError> {
-        let mut reader = place.open(run)?;
+        let mut reader = records.open(run)?;
         let results = Results::from_run(&mut reader)?;
         reader.check_ended()?;
         Ok(results)
@@ -153,7 +155,10 @@ pub fn compare_last(json: bool, environment: &Environment) -> Result<ExitCode, C
         new: RunRef::default(),
         json,
     };
-    compare(&Records::new(RecordPlace::default(), environment), &args)
+    compare(
+        &Records::new(RecordLocationArgs::default(), environment),
+        &args,
+    )
 }
 
 /// Prints the difference between two runs, as text or as JSON. Returns the exit code.
@@ -181,22 +186,22 @@ pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
     }
 }
 
-fn export(place: &Records, run: &RunRef, file: Option<&Path>) -> Result<ExitCode, CommandError> {
-    let (mut reader, path) = place.open_with_output(run, file, "zip")?;
+fn export(records: &Records, run: &RunRef, file: Option<&Path>) -> Result<ExitCode, CommandError> {
+    let (mut reader, path) = records.open_with_output(run, file, "zip")?;
     let number = reader
         .number()
         .ok_or_else(|| CommandError::NotRecorded(reader.name()))?;
     reader.play(&mut |_| ())?;
     reader.check_ended()?;
-    let store = place.store()?;
+    let store = records.store()?;
     let zip = record::export(store.file(number)?, reader.min_file_size())
         .map_err(|error| RecordError::Read(store.path(number), error))?;
-    write_file(place, &path, |file| file.write_private(&zip))
+    write_file(records, &path, |file| file.write_private(&zip))
 }
 
-fn import(place: &Records, log: PathBuf) -> Result<ExitCode, CommandError> {
-    let mut reader = place.open(&RunRef::File(log))?;
-    let number = record::import(&place.store()?, &mut reader)?;
+fn import(records: &Records, log: PathBuf) -> Result<ExitCode, CommandError> {
+    let mut reader = records.open(&RunRef::File(log))?;
+    let number = record::import(&records.store()?, &mut reader)?;
     let cut = if reader.state() == RunState::Cut {
         " It was killed, or its log is truncated."
     } else {
@@ -206,40 +211,40 @@ fn import(place: &Records, log: PathBuf) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::Success)
 }
 
-fn merge(place: &Records, runs: &[RunRef]) -> Result<ExitCode, CommandError> {
+fn merge(records: &Records, runs: &[RunRef]) -> Result<ExitCode, CommandError> {
     let parts = runs
         .iter()
-        .map(|run| place.open(run))
+        .map(|run| records.open(run))
         .collect::<Result<_, _>>()?;
-    let store = place.store()?;
+    let store = records.store()?;
     let number = record::merge(&store, parts)?;
     let mut merged = store.open(&RunRef::Number(number))?;
     if let Some(mut matrix) = Matrix::new(&merged.info().matrix) {
         merged.play(&mut |event| matrix.note(event))?;
         matrix.print(&mut Console::new(Default::default()));
     }
-    let gaps = store
+    let reasons = store
         .brief(number)
         .and_then(|end| end.conclusion.incomplete_because());
-    let Some(gaps) = gaps else {
+    let Some(reasons) = reasons else {
         Console::monochrome().line(&format!("Merged into run {number}."));
         return Ok(ExitCode::Success);
     };
     Console::monochrome().line(&format!(
         "Merged into run {number}, which is incomplete: {}.",
-        on_one_line(&gaps)
+        on_one_line(&reasons)
     ));
     Ok(INCOMPLETE)
 }
 
 /// Prints the recorded runs, oldest first. An unreadable run only causes a warning.
-pub fn list(place: &Records, json: bool) -> Result<ExitCode, CommandError> {
-    let store = place.store()?;
+pub fn list(records: &Records, json: bool) -> Result<ExitCode, CommandError> {
+    let store = records.store()?;
     let read = |number| {
         ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"))
     };
     let runs: Vec<ListedRun> = store.numbers()?.into_iter().flat_map(read).collect();
-    if place.lacks_tree() {
+    if records.lacks_tree() {
         notice!(
             "runner: not in a checkout, so only imported runs are listed\nhelp: specify a checkout with --root"
         );

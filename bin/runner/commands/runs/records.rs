@@ -21,7 +21,7 @@ use crate::runner::resolve::{Mode, Refusal, ResolveError, print_note, resolve};
 // The run options that determine where records are stored.
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = heading::TREE, mut_arg("shell", |arg| arg.hide(true)))]
-pub struct RecordPlace {
+pub struct RecordLocationArgs {
     #[command(flatten)]
     tree: TreeArgs,
     /// Directory that contains the suites.
@@ -41,14 +41,14 @@ pub struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// Creates a handle for the records at `place`.
-    pub fn new(place: RecordPlace, environment: &'a Environment) -> Self {
+    /// Creates a handle for the records at `location`.
+    pub fn new(location: RecordLocationArgs, environment: &'a Environment) -> Self {
         let mut args = Args {
-            tree: place.tree,
+            tree: location.tree,
             ..Args::default()
         };
-        args.settings.suites.test_root = place.test_root;
-        args.settings.builds = place.builds;
+        args.settings.suites.test_root = location.test_root;
+        args.settings.builds = location.builds;
         Self {
             args,
             environment,

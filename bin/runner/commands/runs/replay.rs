@@ -75,10 +75,10 @@ pub struct ReplayArgs {
 }
 
 /// Replays a run, and returns its exit code.
-pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
+pub fn replay(records: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
     args.files().try_for_each(|file| check_output_name(file))?;
     let mut reader = loop {
-        match place.open(&args.run) {
+        match records.open(&args.run) {
             // The first line of the log is not written yet.
             Err(CommandError::Record(RecordError::Running(_))) if args.follow => {
                 std::thread::sleep(POLL_INTERVAL);
@@ -91,7 +91,7 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
         notice!("runner: replaying {}", run_title(&reader));
     }
     if args.verbose {
-        read_cases(place, &args.run, &reader)?;
+        read_cases(records, &args.run, &reader)?;
     }
     let repeats = repeats(reader.header().rounds);
     let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
@@ -103,15 +103,15 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
     // Only write per-cause test lists if a command could rerun them. A merged run of several
     // configurations has no such command.
     if !context.test_command.is_empty() {
-        context.cause_lists = place.environment.cause_lists();
+        context.cause_lists = records.environment.cause_lists();
     }
-    let outputs = args.outputs(&context, place.environment);
+    let outputs = args.outputs(&context, records.environment);
     let reporters = reporters(
         &outputs,
         &context,
         &reader,
         repeats,
-        ReportFiles::for_tree(&place.root()),
+        ReportFiles::for_tree(&records.root()),
     )?;
 
     let mut relay = reporters.relay();
@@ -134,7 +134,7 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
             reader.name()
         );
     }
-    omitted::not_understood(reader.not_understood());
+    omitted::print_not_understood(reader.not_understood());
 
     // A newer runner may have applied rules that this one lacks, so the recorded exit code is a
     // lower bound.
@@ -193,8 +193,8 @@ fn reporters<'a>(
 
 /// Pre-reads the log, because a command is printed when its test starts but is only logged when the
 /// test finishes.
-fn read_cases(place: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
-    for event in place.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
+fn read_cases(records: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
+    for event in records.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
         if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
             && let Some(case) = report.case
         {

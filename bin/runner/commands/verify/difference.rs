@@ -225,7 +225,7 @@ impl<'a> Conditions<'a> {
 
     /// Returns the equivalent of [`UpstreamTest::facts`] for one of our cases.
     fn facts(&self, case: &TestCase) -> Vec<(&'static str, Value)> {
-        let mut outcomes = case.expectation.words();
+        let mut outcomes = case.expectation.outcome_names();
         outcomes.sort_unstable();
         let mut facts = vec![
             (TIMEOUT, json!(case.timeout.as_secs_f64())),

@@ -49,7 +49,7 @@ pub fn command() -> Command {
 /// Fails if the tests cannot be selected or the upstream runner cannot be queried.
 pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
     let plan = plan(request, Intent::List)?;
-    if plan.names.any() {
+    if plan.names.restricts_variants() {
         return Err(ResolveError::NotVerifiable("a variant after the name of a test").into());
     }
     let (products, options) = (&plan.products, &plan.options);
@@ -148,11 +148,11 @@ impl Comparison<'_> {
         upstream: &UpstreamTest,
         same_name: &mut [OurTest],
     ) -> (Vec<TestDifference>, String) {
-        let mut lack = TestDifference::OnlyTheirs("has no such test".into());
+        let mut unpaired_reason = TestDifference::OnlyTheirs("has no such test".into());
         let mut candidates = Vec::new();
         for test in same_name {
             if let Some(skip) = &test.listed.skipped {
-                lack = TestDifference::OnlyTheirs(format!("skips it: {skip}"));
+                unpaired_reason = TestDifference::OnlyTheirs(format!("skips it: {skip}"));
                 continue;
             }
             match self.tree.case(test.listed.id) {
@@ -165,12 +165,13 @@ impl Comparison<'_> {
                     ));
                 }
                 Ok(case) if self.conditions.argv(&case) == upstream.argv => {
-                    lack = TestDifference::Repeated;
+                    unpaired_reason = TestDifference::Repeated;
                 }
                 Ok(_) => {}
                 Err(unrunnable) => {
                     test.is_paired = true;
-                    lack = TestDifference::OnlyTheirs(format!("cannot run it: {unrunnable}"));
+                    unpaired_reason =
+                        TestDifference::OnlyTheirs(format!("cannot run it: {unrunnable}"));
                 }
             }
         }
@@ -182,7 +183,7 @@ impl Comparison<'_> {
                 test.is_paired = true;
                 (differences, rule)
             }
-            None => (vec![lack], String::new()),
+            None => (vec![unpaired_reason], String::new()),
         }
     }
 

@@ -55,7 +55,8 @@ pub fn main(args: &Args, first: &Request, print_note: &dyn Fn(String)) -> ExitCo
         };
         let start = if can_redraw() { CLEAR_SCREEN } else { "\n" };
         console.write_after(start, format!("{title}\n").as_bytes());
-        // Exit without starting a round, so that the reports from the last round are kept.
+        // This fails if the runner's own executable was replaced or removed. Exit before a new
+        // round overwrites the last reports.
         if let Err(error) = first.environment.program.path() {
             print_error(&error);
             return ExitCode::Broken;

@@ -111,7 +111,7 @@ impl WatchedFiles {
             // don't record its current content.
             if state == now && !self.files.engines.contains(path) {
                 self.contents
-                    .extend(content(path).map(|digest| (path.clone(), digest)));
+                    .extend(content_digest(path).map(|digest| (path.clone(), digest)));
             }
         }
     }
@@ -134,7 +134,7 @@ impl WatchedFiles {
             let is_same = self
                 .contents
                 .get(path)
-                .is_some_and(|before| Some(*before) == content(path));
+                .is_some_and(|before| Some(*before) == content_digest(path));
             if is_written || is_same || self.outputs.contains(path) {
                 *state = now;
             } else {
@@ -144,7 +144,7 @@ impl WatchedFiles {
         let has_new_engine = record.end.summary.stopped == Some(StopReason::EngineChanged);
         if let Some(path) = edited.keys().next()
             && !has_new_engine
-            && self.is_looping(&format!("{} has changed", self.shown(path)))
+            && self.count_chained_round(&format!("{} has changed", self.shown(path)))
         {
             self.stamps.extend(edited);
         }
@@ -152,7 +152,7 @@ impl WatchedFiles {
 
     /// Counts a change during a round. Returns whether the limit on chained rounds is exceeded, in
     /// which case it prints a warning and no round must start.
-    fn is_looping(&mut self, change: &str) -> bool {
+    fn count_chained_round(&mut self, change: &str) -> bool {
         self.chained_rounds += 1;
         let is_looping = self.chained_rounds > MAX_CHAINED_ROUNDS;
         if is_looping {
@@ -208,10 +208,10 @@ impl WatchedFiles {
                 self.stamps = seen;
                 return Ok(Wakeup::Change(change));
             }
-            if seen == self.stamps && suites.has_settled_change(&self.files) {
+            if seen == self.stamps && suites.take_settled_change(&self.files) {
                 let is_later = suites.changes > 1;
                 if self.selects_more(context)?
-                    && (is_later || !self.is_looping("the selection has changed"))
+                    && (is_later || !self.count_chained_round("the selection has changed"))
                 {
                     if is_later {
                         self.chained_rounds = 0;
@@ -284,7 +284,7 @@ impl SuitePoll {
     }
 
     /// Polls if a poll is due. Returns true once per change, after the files have settled.
-    fn has_settled_change(&mut self, files: &RunFiles) -> bool {
+    fn take_settled_change(&mut self, files: &RunFiles) -> bool {
         let polled_at = Instant::now();
         if polled_at < self.next_poll {
             return false;
@@ -328,7 +328,7 @@ fn files_below(dir: &Path, depth: usize) -> impl Iterator<Item = PathBuf> + use<
 }
 
 /// Returns a digest of the content of a small file.
-fn content(path: &Path) -> Option<u64> {
+fn content_digest(path: &Path) -> Option<u64> {
     stamp(path).filter(|state| state.size <= MAX_COMPARED_BYTES)?;
     Some(hash(&flotilla_os::read(path).ok()?))
 }

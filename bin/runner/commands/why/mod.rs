@@ -80,10 +80,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         json,
         mut run,
     } = from_matches(matches);
-    let place = Records::new(from_matches(matches), environment);
+    let records = Records::new(from_matches(matches), environment);
     let mut words = std::mem::take(&mut run.tests);
     if words.is_empty() && !peers {
-        words.extend(records::first_failure(place.open(&RunRef::default())?).map(OsString::from));
+        words.extend(records::first_failure(records.open(&RunRef::default())?).map(OsString::from));
         peers = words.is_empty();
     }
     let Some((test, named_run @ ([] | [_]))) = words.split_at_checked(usize::from(!peers)) else {
@@ -94,7 +94,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     };
     let inquiry = Inquiry {
         given: run,
-        place,
+        records,
         run: named_run.first().cloned().map(RunRef::from),
     };
     inquiry.print(test, json)?;
@@ -105,7 +105,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
 struct Inquiry<'a> {
     /// The run options given on this command line.
     given: Args,
-    place: Records<'a>,
+    records: Records<'a>,
     /// The run, if one was specified.
     run: Option<RunRef>,
 }
@@ -129,7 +129,7 @@ impl Inquiry<'_> {
     }
 
     fn named_or_last(&self) -> Result<RunReader, CommandError> {
-        self.place.open(&self.run.clone().unwrap_or_default())
+        self.records.open(&self.run.clone().unwrap_or_default())
     }
 
     fn about_machines(&self) -> Result<MachinesAnswer, CommandError> {
@@ -143,7 +143,7 @@ impl Inquiry<'_> {
     }
 
     fn about_test(&self, text: &str) -> Result<TestAnswer, CommandError> {
-        let store = self.place.store();
+        let store = self.records.store();
         let mut reader = if self.run.is_some() {
             Some(self.named_or_last()?)
         } else {
@@ -153,7 +153,7 @@ impl Inquiry<'_> {
         // which to open the tree. So start with the specified or last run, and reopen the tree if a
         // different run turns out to be the one to explain.
         let mut tree =
-            CurrentTree::open(&self.given, self.place.environment, reader.as_ref(), text);
+            CurrentTree::open(&self.given, self.records.environment, reader.as_ref(), text);
         let test = asked_test(
             text,
             &tree.as_ref().map(CurrentTree::names).unwrap_or_default(),
@@ -188,9 +188,9 @@ impl Inquiry<'_> {
                 ));
             }
             reader = best
-                .map(|number| self.place.open(&RunRef::Number(number)))
+                .map(|number| self.records.open(&RunRef::Number(number)))
                 .transpose()?;
-            tree = CurrentTree::open(&self.given, self.place.environment, reader.as_ref(), text);
+            tree = CurrentTree::open(&self.given, self.records.environment, reader.as_ref(), text);
         }
         match reader {
             Some(mut run) => {

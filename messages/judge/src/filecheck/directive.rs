@@ -118,11 +118,11 @@ fn is_space(char: char) -> bool {
 
 /// Whether `COM` or `RUN` occurs before a `CHECK`.
 fn is_comment(line: &str) -> bool {
-    let marks = ["COM", "RUN"]
+    let first_mark = ["COM", "RUN"]
         .iter()
         .filter_map(|mark| line.find(mark))
         .min();
-    marks.is_some_and(|at| line[at + 3..].contains("CHECK"))
+    first_mark.is_some_and(|at| line[at + 3..].contains("CHECK"))
 }
 
 fn directive(line: &str, number: usize) -> Result<Option<Directive>, SyntaxError> {
@@ -249,12 +249,12 @@ fn pieces(text: &str) -> Result<Vec<Piece>, SyntaxError> {
 /// Python's `re.split` keeping the separators: text and separators alternate.
 fn split_at_separators(text: &str) -> Vec<&str> {
     let mut parts = Vec::new();
-    let mut rest = 0;
+    let mut text_start = 0;
     for separator in SEPARATOR.find_iter(text) {
-        parts.extend([&text[rest..separator.start()], separator.as_str()]);
-        rest = separator.end();
+        parts.extend([&text[text_start..separator.start()], separator.as_str()]);
+        text_start = separator.end();
     }
-    parts.push(&text[rest..]);
+    parts.push(&text[text_start..]);
     parts
 }
 

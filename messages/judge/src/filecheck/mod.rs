@@ -52,7 +52,7 @@ pub(crate) fn failure(stdout: &Captured, test: &[u8]) -> Option<String> {
 fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> {
     let (beginning, _) = stdout.parts();
     let text = String::from_utf8_lossy(beginning);
-    let text = with_newlines(&text);
+    let text = normalize_newlines(&text);
     if matches!(&*text, "" | "\n") {
         return Err(Failure::NoOutput);
     }
@@ -62,7 +62,7 @@ fn check(stdout: &Captured, test: &[u8], budget: Budget) -> Result<(), Failure> 
             line: valid.split(|byte| *byte == b'\n').count(),
         }
     })?;
-    let directives = directives(&with_newlines(test))?;
+    let directives = directives(&normalize_newlines(test))?;
     if directives.is_empty() {
         return Err(Failure::NoDirectives);
     }
@@ -113,7 +113,7 @@ struct Matcher<'t, 'd> {
     /// The matches in `rest` of the current sequence of CHECK-DAGs.
     dag_matches: DagMatches,
     /// The sections of the output after each label that has not been reached yet.
-    labels: VecDeque<Span>,
+    sections: VecDeque<Span>,
     variables: Variables,
     /// Pending CHECK-NOTs. They apply to the range that starts at `excluded_from`.
     excluded: Vec<&'d Directive>,
@@ -127,7 +127,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
             text,
             rest: 0..OPEN_END,
             dag_matches: DagMatches::default(),
-            labels: VecDeque::new(),
+            sections: VecDeque::new(),
             variables: Variables::new(),
             excluded: Vec::new(),
             excluded_from: 0,
@@ -135,8 +135,8 @@ impl<'t, 'd> Matcher<'t, 'd> {
         }
     }
 
-    /// Matches all directives. `cut` indicates that the output was truncated.
-    fn run(mut self, directives: &'d [Directive], cut: bool) -> Result<(), Failure> {
+    /// Matches all directives. `is_truncated` indicates that the output was truncated.
+    fn run(mut self, directives: &'d [Directive], is_truncated: bool) -> Result<(), Failure> {
         self.find_labels(directives)?;
         for directive in directives {
             self.apply(directive)?;
@@ -147,7 +147,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
         // filecheck 1.0.1 ignores the last character.
         let last = self.text.char_indices().next_back().map_or(0, |(at, _)| at);
         self.check_excluded(last)?;
-        if cut && let Some(directive) = undecided {
+        if is_truncated && let Some(directive) = undecided {
             return Err(Failure::unchecked(directive, CheckError::OutputCut));
         }
         Ok(())
@@ -161,13 +161,13 @@ impl<'t, 'd> Matcher<'t, 'd> {
             .filter(|directive| directive.kind == DirectiveKind::Label)
         {
             let pattern = self.compile(directive)?;
-            let within = self.labels.back().unwrap_or(&self.rest).clone();
+            let within = self.sections.back().unwrap_or(&self.rest).clone();
             let Some(found) = self.search(directive, &pattern, within.clone())? else {
                 return Err(self.missing(directive, &within));
             };
             // The label's match splits the last section in two.
-            self.labels.back_mut().unwrap_or(&mut self.rest).end = found.range.start;
-            self.labels.push_back(found.range.end..within.end);
+            self.sections.back_mut().unwrap_or(&mut self.rest).end = found.range.start;
+            self.sections.push_back(found.range.end..within.end);
         }
         Ok(())
     }
@@ -205,7 +205,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
             DirectiveKind::Label => {
                 self.check_excluded(self.rest.end)?;
                 // Every label was found up front, so the queue has an entry for this one.
-                if let Some(section) = self.labels.pop_front() {
+                if let Some(section) = self.sections.pop_front() {
                     self.rest = section;
                 }
             }
@@ -308,7 +308,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
                 let why = format!(
                     "found {} in {}",
                     quoted(&directive.text),
-                    shown(self.text, found.range.start)
+                    describe_line(self.text, found.range.start)
                 );
                 return Err(Failure::mismatch(directive, why));
             }
@@ -350,7 +350,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
         let Some(end) = self.end_of_line() else {
             let why = format!(
                 "found no line after {}, the last one",
-                shown(self.text, self.rest.start)
+                describe_line(self.text, self.rest.start)
             );
             return Err(Failure::mismatch(directive, why));
         };
@@ -359,7 +359,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
 
     fn move_to(&mut self, directive: &Directive, at: usize) -> Result<(), Failure> {
         if at > self.rest.end {
-            let label = shown(self.text, self.rest.end);
+            let label = describe_line(self.text, self.rest.end);
             let why = format!("goes past the match of the next CHECK-LABEL in {label}");
             return Err(Failure::mismatch(directive, why));
         }
@@ -403,7 +403,10 @@ impl Matcher<'_, '_> {
             DirectiveKind::Empty => "an empty line".into(),
             _ => quoted(&directive.text),
         };
-        let why = format!("expected {wanted}, but found {}", shown(self.text, next));
+        let why = format!(
+            "expected {wanted}, but found {}",
+            describe_line(self.text, next)
+        );
         Failure::mismatch(directive, why + &self.hint(directive))
     }
 
@@ -431,7 +434,7 @@ impl Matcher<'_, '_> {
                 Ok(Some(found)) => {
                     return format!(
                         "; a possible match is {}",
-                        shown(self.text, found.range.start)
+                        describe_line(self.text, found.range.start)
                     );
                 }
                 Err(CheckError::TooManySteps(_)) => break,
@@ -465,7 +468,7 @@ fn approximate_chars(pieces: &[Piece]) -> usize {
 }
 
 /// Normalises newlines as Python's text mode does: `\r\n` and `\r` become `\n`.
-fn with_newlines(text: &str) -> Cow<'_, str> {
+fn normalize_newlines(text: &str) -> Cow<'_, str> {
     if text.contains('\r') {
         Cow::Owned(text.replace("\r\n", "\n").replace('\r', "\n"))
     } else {
@@ -526,7 +529,7 @@ fn line_at(text: &str, at: usize) -> (usize, &str) {
 }
 
 /// Describes the line that contains this position, for a failure message.
-fn shown(text: &str, at: usize) -> String {
+fn describe_line(text: &str, at: usize) -> String {
     let (number, line) = line_at(text, at);
     format!("line {number} of the output, {}", quoted(line))
 }

@@ -1,6 +1,6 @@
 //! A stream that goes by gets the judgement that it would get if it were kept.
 
-use flotilla_messages::judge::{HarnessReport, PhaseSigns};
+use flotilla_messages::judge::{HarnessReport, PhasePatterns};
 use flotilla_messages::{
     Captured, Checks, Compare, CompareBy, CrashRule, ExitRule, Judge, LineRules, Negative,
     Patterns, Phase, SkipRule, Stream, TemplateRules, Uncaught,
@@ -168,7 +168,7 @@ fn test262() -> impl Strategy<Value = Judge> {
         r"(?m)^(?:.*?:\d+: )(?P<type>\w+)(?:: |$)",
         r"(?m)^(?P<rejection>FAILED)|^(?P<type>\w+): |^(?P<Test262Error>a)",
     ]);
-    let phases = PhaseSigns {
+    let phases = PhasePatterns {
         runtime: Some("(?m)^a".into()),
         resolution: Some("b".into()),
         parse: None,

@@ -115,7 +115,7 @@ impl Records {
         }
 
         let text = String::from_utf8_lossy(&stderr.bytes).to_lowercase();
-        if REJECTIONS.iter().any(|words| text.contains(words)) {
+        if REJECTIONS.iter().any(|phrase| text.contains(phrase)) {
             *status = SubtestStatus::Error;
             *message = "the runtime reported an unhandled rejection".into();
         }
@@ -195,8 +195,8 @@ impl Records {
             for piece in pieces {
                 let rest = piece.trim_start_matches(|char: char| char.is_ascii_digit());
                 let port = &piece[..piece.len() - rest.len()];
-                let known = self.ports.iter().find(|(actual, _)| actual == port);
-                stable.extend([host, known.map_or(port, |(_, usual)| usual), rest]);
+                let mapping = self.ports.iter().find(|(actual, _)| actual == port);
+                stable.extend([host, mapping.map_or(port, |(_, usual)| usual), rest]);
             }
             text = stable;
         }
@@ -207,7 +207,7 @@ impl Records {
     pub(super) fn add_error(&mut self, message: String) {
         let error = Subtest::harness_error(message);
         self.exceeds_limits |= self.errors.len() >= MAX_ERRORS;
-        if !self.exceeds_limits && self.errors.iter().all(|known| known.name != error.name) {
+        if !self.exceeds_limits && self.errors.iter().all(|earlier| earlier.name != error.name) {
             self.errors.push(error);
         }
     }

@@ -87,7 +87,7 @@ pub(super) fn name_reaper() {
 /// Kills every process of the run until no more are found. Returns whether that succeeded.
 pub(super) fn end_all(run: &RunId) -> bool {
     let needle = run.needle();
-    let own = getpid();
+    let this_process = getpid();
     let begun = Instant::now();
     let marked = |pid| matches!(procfs::mark(pid, &needle), Mark::Of(_));
     let mut clean = 0;
@@ -99,7 +99,7 @@ pub(super) fn end_all(run: &RunId) -> bool {
         let Ok(processes) = procfs::processes() else {
             return false;
         };
-        let found = processes.filter(|&pid| pid != own && marked(pid));
+        let found = processes.filter(|&pid| pid != this_process && marked(pid));
         let killed = found.map(|pid| procfs::kill(pid, marked)).count();
         clean = if killed == 0 { clean + 1 } else { 0 };
         if killed > 0 {

@@ -65,7 +65,7 @@ struct Settled {
     /// The list of children, in the kernel's format.
     list: Vec<u8>,
     /// The running leases that some of these children belong to.
-    of: BTreeSet<LeaseId>,
+    running_leases: BTreeSet<LeaseId>,
 }
 
 impl Orphans {
@@ -165,16 +165,22 @@ impl Orphans {
         let mut small = [0; 256];
         let as_before = pread(&self.children, &mut small, 0)
             .is_ok_and(|count| count < small.len() && small[..count] == settled.list);
-        if as_before && !settled.of.contains(&lease) {
+        if as_before && !settled.running_leases.contains(&lease) {
             return;
         }
         let until = Instant::now() + SCAN_TIMEOUT;
         while Instant::now() < until {
             match self.scan(Some(is_over)) {
                 Ok(Scan {
-                    left, killed, of, ..
+                    left,
+                    killed,
+                    running_leases,
+                    ..
                 }) if killed.is_empty() => {
-                    *settled = Settled { list: left, of };
+                    *settled = Settled {
+                        list: left,
+                        running_leases,
+                    };
                     return;
                 }
                 Ok(scan) => await_end(&scan.killed),
@@ -221,7 +227,7 @@ impl Orphans {
                     scan.killed.push(pid)
                 }
                 Mark::Of(lease) => {
-                    scan.of.insert(lease);
+                    scan.running_leases.insert(lease);
                 }
                 Mark::Foreign if is_over.is_none() && self.all_ours => scan.killed.push(pid),
                 Mark::Foreign => {}
@@ -255,7 +261,7 @@ fn left_behind(pid: Pid) -> Option<LeftBehind> {
 struct Scan {
     left: Vec<u8>,
     killed: Vec<Pid>,
-    of: BTreeSet<LeaseId>,
+    running_leases: BTreeSet<LeaseId>,
     reaped: bool,
     unsure: bool,
 }

@@ -71,14 +71,14 @@ pub(crate) fn processes() -> io::Result<impl Iterator<Item = Pid>> {
     Ok(entries.filter_map(|entry| Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?)))
 }
 
-/// Sends SIGKILL if `still` holds for the process once a pidfd is open. The recheck is needed
-/// because the PID may have been reused before then.
-pub(crate) fn kill(pid: Pid, still: impl Fn(Pid) -> bool) {
+/// Sends SIGKILL if `is_target` holds for the process once a pidfd is open. The recheck is
+/// needed because the PID may have been reused before then.
+pub(crate) fn kill(pid: Pid, is_target: impl Fn(Pid) -> bool) {
     match pidfd_open(pid, PidfdFlags::empty()) {
-        Ok(held) if still(pid) => {
+        Ok(held) if is_target(pid) => {
             let _ = pidfd_send_signal(&held, Signal::KILL);
         }
-        Err(Errno::NOSYS | Errno::PERM | Errno::MFILE | Errno::NFILE) if still(pid) => {
+        Err(Errno::NOSYS | Errno::PERM | Errno::MFILE | Errno::NFILE) if is_target(pid) => {
             let _ = kill_process(pid, Signal::KILL);
         }
         _ => {}

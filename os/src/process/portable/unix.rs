@@ -116,13 +116,13 @@ pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
 
 /// Gives this user full access to a directory and all its subdirectories.
 pub(super) fn restore_permissions(dir: &Path) -> io::Result<()> {
-    let mut open = vec![dir.to_owned()];
-    while let Some(dir) = open.pop() {
+    let mut pending = vec![dir.to_owned()];
+    while let Some(dir) = pending.pop() {
         fs::set_permissions(&dir, Permissions::from_mode(0o700))?;
         for entry in fs::read_dir(dir)? {
             let entry = entry?;
             if entry.file_type()?.is_dir() {
-                open.push(entry.path());
+                pending.push(entry.path());
             }
         }
     }

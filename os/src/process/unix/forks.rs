@@ -52,7 +52,8 @@ impl ForkServer {
     /// # Errors
     /// The worker has disconnected.
     pub fn request(&mut self) -> io::Result<Vec<OsString>> {
-        let mut bytes = vec![0; usize::try_from(number(&self.socket)?).map_err(io::Error::other)?];
+        let mut bytes =
+            vec![0; usize::try_from(read_i32(&self.socket)?).map_err(io::Error::other)?];
         self.socket.read_exact(&mut bytes)?;
         self.last.take().map(reap).transpose()?;
         let words = bytes.split_inclusive(|byte| *byte == 0);
@@ -107,7 +108,7 @@ impl ForkServer {
     }
 }
 
-fn number(mut socket: &UnixStream) -> io::Result<i32> {
+fn read_i32(mut socket: &UnixStream) -> io::Result<i32> {
     let mut bytes = [0; 4];
     socket
         .read_exact(&mut bytes)
@@ -128,7 +129,7 @@ impl PersistentProcess {
             .to_ne_bytes();
         let asked = (&self.socket).write_all(&[&length[..], &words].concat());
         let raw = asked
-            .and_then(|()| number(&self.socket))
+            .and_then(|()| read_i32(&self.socket))
             .map_err(io::Error::other)?;
         // Reject PID 1, because signalling process group 1 would signal every process.
         Some(raw)
@@ -138,7 +139,7 @@ impl PersistentProcess {
     }
 
     pub(super) fn status_of_fork(&self) -> io::Result<ExitStatus> {
-        number(&self.socket).map(ExitStatus::from_raw)
+        read_i32(&self.socket).map(ExitStatus::from_raw)
     }
 }
 

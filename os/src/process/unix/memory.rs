@@ -40,7 +40,7 @@ impl Meter {
         let source = wanted.then_some(MemorySource {
             pid,
             file: None,
-            useful: true,
+            is_readable: true,
         });
         let seen = Memory::default();
         Self {
@@ -54,8 +54,11 @@ impl Meter {
 
     /// Returns the time until the next reading; `None` if none is planned.
     pub(super) fn rest(&self, now: Instant) -> Option<Duration> {
-        let useful = self.source.as_ref().is_some_and(|source| source.useful);
-        useful.then(|| self.next.saturating_duration_since(now))
+        let is_readable = self
+            .source
+            .as_ref()
+            .is_some_and(|source| source.is_readable);
+        is_readable.then(|| self.next.saturating_duration_since(now))
     }
 
     /// Takes a reading if one is due, or if the process has printed something and the last reading
@@ -89,14 +92,14 @@ impl Meter {
 struct MemorySource {
     pid: Pid,
     file: Option<File>,
-    useful: bool,
+    is_readable: bool,
 }
 
 impl MemorySource {
     /// Returns the peak values that the kernel has recorded, or `None` if the process has exited.
     fn read(&mut self, buffer: &mut [u8]) -> Option<Memory> {
         let found = self.try_read(buffer);
-        self.useful = found.is_some();
+        self.is_readable = found.is_some();
         found
     }
 
@@ -196,7 +199,7 @@ mod tests {
         let mut source = MemorySource {
             pid: rustix::process::getpid(),
             file: None,
-            useful: true,
+            is_readable: true,
         };
         let found = source.read(&mut [0; 4096]).unwrap();
         assert!(
@@ -204,6 +207,6 @@ mod tests {
             "{found:?}"
         );
         assert_eq!(source.read(&mut [0; 20]), None, "cut before the lines");
-        assert!(!source.useful);
+        assert!(!source.is_readable);
     }
 }

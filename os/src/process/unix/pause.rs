@@ -150,27 +150,27 @@ impl Drop for PausedProcess<'_> {
 /// Periodically checks whether a process has been suspended by job control, either because it tried
 /// to use the terminal or because it stopped itself. Waiting for it to exit would not reveal that.
 /// A process that exits within [`CHECK_INTERVAL`] is never checked.
-pub(super) struct Suspension {
+pub(super) struct SuspensionWatch {
     next: Instant,
     /// The stop signal found by the last check.
-    seen: Option<i32>,
+    last_signal: Option<i32>,
     /// That signal, once two consecutive checks have found the process stopped. One is not enough,
     /// since something may resume it immediately.
-    found: Option<i32>,
+    confirmed_signal: Option<i32>,
 }
 
-impl Suspension {
+impl SuspensionWatch {
     /// Watches a process that was started at `begun`.
     pub(super) fn new(begun: Instant) -> Self {
         Self {
             next: begun + CHECK_INTERVAL,
-            seen: None,
-            found: None,
+            last_signal: None,
+            confirmed_signal: None,
         }
     }
 
     /// Returns the time until the next check.
-    pub(super) fn rest(&self, now: Instant) -> Duration {
+    pub(super) fn time_to_next_check(&self, now: Instant) -> Duration {
         self.next.saturating_duration_since(now)
     }
 
@@ -179,18 +179,18 @@ impl Suspension {
     pub(super) fn poll_is_suspended(&mut self, now: Instant, clock: &ProcessClock) -> bool {
         if now >= self.next {
             self.next = now + CHECK_INTERVAL;
-            let seen = clock.state().leader.and_then(stopped_by);
-            if self.seen.is_some() {
-                self.found = seen;
+            let last_signal = clock.state().leader.and_then(stopped_by);
+            if self.last_signal.is_some() {
+                self.confirmed_signal = last_signal;
             }
-            self.seen = seen;
+            self.last_signal = last_signal;
         }
-        self.found.is_some()
+        self.confirmed_signal.is_some()
     }
 
     /// Returns why the process was stopped, if a suspension was detected.
     pub(super) fn reason(&self) -> Option<String> {
-        let signal = self.found?;
+        let signal = self.confirmed_signal?;
         let name = signal_name(signal).map_or_else(|| format!("signal {signal}"), str::to_owned);
         let why = match signal {
             SIGTTIN | SIGTTOU => "it tried to use the terminal",
@@ -202,8 +202,8 @@ impl Suspension {
 
 /// Returns the signal that stopped this child, or `None` if it is running or has exited.
 fn stopped_by(child: Pid) -> Option<i32> {
-    let look = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-    waitid(WaitId::Pid(child), look)
+    let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    waitid(WaitId::Pid(child), options)
         .ok()
         .flatten()?
         .stopping_signal()
@@ -298,9 +298,9 @@ mod tests {
     fn a_process_is_suspended_if_two_looks_in_a_row_find_it_stopped() {
         let idle = Idle::start();
         let mut now = idle.1.now();
-        let mut suspension = Suspension::new(now);
+        let mut suspension = SuspensionWatch::new(now);
         let mut look = || {
-            now += suspension.rest(now);
+            now += suspension.time_to_next_check(now);
             suspension.poll_is_suspended(now, &idle.1)
         };
         idle.signal(Signal::STOP, true);

@@ -124,7 +124,7 @@ impl Worker {
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         engine.tests += 1;
-        let output = self.answer(engine, file, limits, long, switch);
+        let output = self.request_and_wait(engine, file, limits, long, switch);
         switch.clock.forget();
         output
     }
@@ -182,7 +182,7 @@ impl Worker {
         })
     }
 
-    fn answer(
+    fn request_and_wait(
         &mut self,
         engine: &mut PersistentProcess,
         file: &Path,

@@ -56,7 +56,7 @@ pub struct ReaperGuard {
     // Holds the reaper's standard input: the pipe's only write end, closed on exec like all of
     // std's descriptors.
     reaper: Child,
-    report: Option<ChildStdout>,
+    ready_pipe: Option<ChildStdout>,
 }
 
 impl ReaperGuard {
@@ -94,11 +94,11 @@ impl ReaperGuard {
                 program: program.into(),
                 source,
             })?;
-        let report = reaper.stdout.take();
+        let ready_pipe = reaper.stdout.take();
         Ok(Self {
             terminal,
             reaper,
-            report,
+            ready_pipe,
         })
     }
 
@@ -114,16 +114,16 @@ impl ReaperGuard {
     /// # Errors
     /// [`ReaperError::Silent`] if it does not report within `max_wait`.
     pub fn wait_ready(&mut self, max_wait: Duration) -> Result<(), ReaperError> {
-        let Some(mut report) = self.report.take() else {
+        let Some(mut ready_pipe) = self.ready_pipe.take() else {
             return Ok(());
         };
         let until = Instant::now() + max_wait;
         loop {
             let rest = until.saturating_duration_since(Instant::now());
             let timeout = Timespec::try_from(rest).ok();
-            let mut list = [PollFd::new(&report, PollFlags::IN)];
+            let mut list = [PollFd::new(&ready_pipe, PollFlags::IN)];
             match poll(&mut list, timeout.as_ref()) {
-                Ok(1..) if report.read(&mut [0]).is_ok_and(|count| count == 1) => return Ok(()),
+                Ok(1..) if ready_pipe.read(&mut [0]).is_ok_and(|count| count == 1) => return Ok(()),
                 Ok(_) => break,
                 Err(_) if rest.is_zero() => break,
                 Err(_) => {}
@@ -183,14 +183,14 @@ pub fn main(run: &str) -> ExitCode {
     survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2]);
     // Leave the working directory, so that its file system can be unmounted.
     let _ = std::env::set_current_dir("/");
-    let mut report = io::stdout();
-    let _ = report.write_all(b"r").and_then(|()| report.flush());
+    let mut ready_pipe = io::stdout();
+    let _ = ready_pipe.write_all(b"r").and_then(|()| ready_pipe.flush());
     if let Some(change) = wait_for_end() {
         change.undo(io::stderr());
     }
-    let ended = backend::end_all(&run);
+    let all_killed = backend::end_all(&run);
     scratch::remove(&scratch::path(&run, None));
-    if ended {
+    if all_killed {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE

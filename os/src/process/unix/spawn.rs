@@ -96,7 +96,7 @@ pub(super) struct Spawner<'a> {
     wiring: Wiring<'a>,
     input: Option<File>,
     /// The command's `argv[0]`, if it is started by [`spawn_in_place`].
-    in_place: Option<&'a OsStr>,
+    in_place_arg0: Option<&'a OsStr>,
     /// The write ends of the output streams, for an in-place spawn. Otherwise `command` owns them.
     write_ends: Option<[OwnedFd; 2]>,
 }
@@ -106,13 +106,13 @@ impl<'a> Spawner<'a> {
         command: Command,
         wiring: Wiring<'a>,
         input: Option<File>,
-        in_place: Option<&'a OsStr>,
+        in_place_arg0: Option<&'a OsStr>,
     ) -> Self {
         Self {
             command,
             wiring,
             input,
-            in_place,
+            in_place_arg0,
             write_ends: None,
         }
     }
@@ -135,7 +135,7 @@ impl<'a> Spawner<'a> {
                 return Ok([OutputSource::Pipe(Arc::new(ours)), OutputSource::Ended]);
             }
         };
-        if self.in_place.is_some() {
+        if self.in_place_arg0.is_some() {
             self.write_ends = Some([out_end, err_end]);
         } else {
             self.command
@@ -148,7 +148,7 @@ impl<'a> Spawner<'a> {
 
     fn spawn(&mut self, null: &File) -> io::Result<Pid> {
         let input = self.input.as_ref().unwrap_or(null);
-        match self.in_place.zip(self.write_ends.as_ref()) {
+        match self.in_place_arg0.zip(self.write_ends.as_ref()) {
             Some((name, [out, err])) => spawn_in_place(
                 &self.command,
                 name,

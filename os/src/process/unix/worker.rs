@@ -18,12 +18,12 @@ use signal_hook::low_level::signal_name;
 use super::end_watch::{EndWatch, best_watch};
 use super::forks::ForkEnd;
 use super::memory::Meter;
-use super::pause::{self, ProcessClock, Suspension};
+use super::pause::{self, ProcessClock, SuspensionWatch};
 use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
 use crate::process::backend::HAS_METER;
 use crate::process::output::{LongReader, OutputSource, PipeRead, Stream};
-use crate::process::worker::{BUFFER, FILE_POLL_INTERVAL, KILL_TIMEOUT};
+use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Hang, HangInspector, Launch, Launcher, Limits, Orphans, ProcessError, StopStage,
     StopSwitch, Wiring,
@@ -64,7 +64,7 @@ impl Worker {
             measures: false,
             is_viewed: true,
             null: File::open("/dev/null")?,
-            buffer: vec![0; BUFFER].into_boxed_slice(),
+            buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
             lingering: Vec::new(),
         })
     }
@@ -93,17 +93,17 @@ impl Worker {
             input,
             launcher.in_place_arg0(launch),
         );
-        let mut command = Starter::Spawn(&mut spawner);
-        let unusable = |source| ProcessError::Follow {
+        let mut starter = Starter::Spawn(&mut spawner);
+        let follow_error = |source| ProcessError::Follow {
             program: program.clone(),
             source,
         };
         let mut watch = match self.watch.take() {
             Some(watch) => watch,
-            None => best_watch().map_err(unusable)?,
+            None => best_watch().map_err(follow_error)?,
         };
         let result = self.supervise(
-            &mut command,
+            &mut starter,
             &mut *watch,
             limits,
             long,
@@ -141,7 +141,7 @@ impl Worker {
                 self.watch = Some(watch);
                 Err(launcher.explain(&program, source))
             }
-            Err(SuperviseError::Follow(source)) => Err(unusable(source)),
+            Err(SuperviseError::Follow(source)) => Err(follow_error(source)),
         }
     }
 
@@ -180,7 +180,7 @@ impl Worker {
     /// timeout.
     fn supervise(
         &mut self,
-        command: &mut Starter<'_, '_>,
+        starter: &mut Starter<'_, '_>,
         watch: &mut dyn EndWatch,
         limits: Limits,
         [long_out, long_err]: [LongReader<'_>; 2],
@@ -193,7 +193,7 @@ impl Worker {
             err,
             begun,
             started,
-        }) = self.start(command, switch)?
+        }) = self.start(starter, switch)?
         else {
             return Ok(Supervised::Stopped);
         };
@@ -201,23 +201,23 @@ impl Worker {
         let mut leader = Leader {
             child: Some(child),
             clock,
-            server: command.server(),
+            server: starter.server(),
         };
         watch.arm(child).map_err(SuperviseError::Follow)?;
 
         let mut meter = Meter::new(child, begun, self.measures && HAS_METER);
-        let mut suspension = Suspension::new(begun);
+        let mut suspension = SuspensionWatch::new(begun);
         let live = self.is_viewed.then_some(&switch.output);
         let mut streams = [
             Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
-        let files = streams[0].is_file().then_some(FILE_POLL_INTERVAL);
+        let file_poll_interval = streams[0].is_file().then_some(FILE_POLL_INTERVAL);
         let mut phase = Phase::Running {
             deadline: begun.checked_add(limits.timeout),
         };
         let mut timed_out = false;
-        let mut inspected = Duration::ZERO;
+        let mut inspection_time = Duration::ZERO;
         let mut stopped = false;
         let mut ended = false;
         while !ended {
@@ -230,8 +230,13 @@ impl Worker {
             // next read of the output files.
             let end = watch.descriptor().map_err(SuperviseError::Follow)?;
             let is_running = matches!(phase, Phase::Running { .. });
-            let look = is_running.then(|| suspension.rest(now));
-            let timers = [phase.rest(now), meter.rest(now), look, files];
+            let suspension_check = is_running.then(|| suspension.time_to_next_check(now));
+            let timers = [
+                phase.rest(now),
+                meter.rest(now),
+                suspension_check,
+                file_poll_interval,
+            ];
             let ready = wait(
                 Some(end),
                 switch,
@@ -248,7 +253,7 @@ impl Worker {
                 }
                 let printed = ready.streams.contains(&true);
                 meter.read_if_due(clock.now(), printed, &mut self.buffer);
-                if look == Some(Duration::ZERO)
+                if suspension_check == Some(Duration::ZERO)
                     && let Some((orphans, _)) = orphans
                 {
                     orphans.reap_ended();
@@ -268,8 +273,8 @@ impl Worker {
                     meter.read(now, &mut self.buffer);
                     if let Some(inspector) = inspector {
                         inspector.inspect(&Hang(child.as_raw_pid().cast_unsigned()));
-                        inspected = clock.now().saturating_duration_since(now);
-                        now += inspected;
+                        inspection_time = clock.now().saturating_duration_since(now);
+                        now += inspection_time;
                     }
                 }
                 if let Some((signal, next)) = phase.overdue(now, limits) {
@@ -293,7 +298,9 @@ impl Worker {
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
 
-        let duration = clock.now().saturating_duration_since(begun + inspected);
+        let duration = clock
+            .now()
+            .saturating_duration_since(begun + inspection_time);
         if ended
             && timed_out
             && leader.server.is_none()
@@ -302,11 +309,11 @@ impl Worker {
             // The grace period applies to the whole group, because a wrapper may exit before the
             // engine below it has printed everything. Once our copies of the write ends are closed,
             // the pipes reach EOF when the group's last process exits.
-            command.close_write_ends();
+            starter.close_write_ends();
             // Files give no such signal, so check whether any of the group's processes, which are
             // now orphans, are still running.
             let is_group_alive = || {
-                files.is_some()
+                file_poll_interval.is_some()
                     && orphans.is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
             };
             stopped |= read_until(
@@ -364,10 +371,10 @@ impl Worker {
     /// possible.
     fn start(
         &self,
-        command: &mut Starter<'_, '_>,
+        starter: &mut Starter<'_, '_>,
         switch: &StopSwitch,
     ) -> Result<Option<Spawned>, SuperviseError> {
-        let pipes = retry_on_shortage(switch, || command.connect(&self.null));
+        let pipes = retry_on_shortage(switch, || starter.connect(&self.null));
         let Some([out, err]) = pipes.map_err(SuperviseError::Connect)? else {
             return Ok(None);
         };
@@ -375,7 +382,7 @@ impl Worker {
             let started = SystemTime::now();
             switch
                 .clock
-                .start(|| command.spawn(&self.null))
+                .start(|| starter.spawn(&self.null))
                 .map(|(child, begun)| (child, begun, started))
         });
         let spawned = spawned.map_err(SuperviseError::Spawn)?;

@@ -13,7 +13,7 @@ use tempfile::NamedTempFile;
 
 use super::job::{Job, KILLED, forbid_dialogs};
 use crate::process::output::{LongReader, OutputSource, Stream};
-use crate::process::worker::{BUFFER, FILE_POLL_INTERVAL, KILL_TIMEOUT};
+use crate::process::worker::{BUFFER_SIZE, FILE_POLL_INTERVAL, KILL_TIMEOUT};
 use crate::process::{
     Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring,
 };
@@ -45,7 +45,7 @@ impl Worker {
         Ok(Self {
             measures: false,
             is_viewed: true,
-            buffer: vec![0; BUFFER].into_boxed_slice(),
+            buffer: vec![0; BUFFER_SIZE].into_boxed_slice(),
         })
     }
 
@@ -112,9 +112,9 @@ impl Worker {
         let mut left_behind = Vec::new();
         // The age of the job when it was killed: at the leader's exit, at the timeout, or on
         // request.
-        let mut killed = None;
+        let mut age_at_kill = None;
         loop {
-            let rest = match killed {
+            let rest = match age_at_kill {
                 None => limits.timeout.saturating_sub(begun.elapsed()),
                 Some(_) => FILE_POLL_INTERVAL,
             };
@@ -130,8 +130,8 @@ impl Worker {
                 stream.read_file(&mut self.buffer);
             }
             let age = begun.elapsed();
-            match killed {
-                Some(killed) if age > killed + KILL_TIMEOUT => break,
+            match age_at_kill {
+                Some(age_at_kill) if age > age_at_kill + KILL_TIMEOUT => break,
                 Some(_) => {}
                 None => {
                     // The exit event may still be queued behind output.
@@ -143,7 +143,7 @@ impl Worker {
                     }
                     if has_ended || timed_out || stopped {
                         job.kill();
-                        killed = Some(age);
+                        age_at_kill = Some(age);
                     }
                 }
             }
@@ -159,7 +159,7 @@ impl Worker {
             timed_out,
             stdout,
             stderr,
-            duration: killed.unwrap_or(Duration::ZERO),
+            duration: age_at_kill.unwrap_or(Duration::ZERO),
             started: Some(started),
             left_behind,
             ..Output::default()
@@ -231,7 +231,7 @@ fn start_reading(
     thread::Builder::new()
         .name("output".into())
         .spawn(move || {
-            let mut buffer = vec![0; BUFFER];
+            let mut buffer = vec![0; BUFFER_SIZE];
             while let Ok(count @ 1..) = pipe.read(&mut buffer) {
                 if sender
                     .send(ThreadEvent::Printed(index, buffer[..count].to_vec()))

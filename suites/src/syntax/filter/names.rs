@@ -64,9 +64,13 @@ impl NamePattern {
                         == Some(name)
                 }
                 Self::Glob {
-                    glob, suite: own, ..
+                    glob,
+                    suite: suite_glob,
+                    ..
                 } => {
-                    own.as_ref().is_some_and(|own| own.matches(suite))
+                    suite_glob
+                        .as_ref()
+                        .is_some_and(|suite_glob| suite_glob.matches(suite))
                         && glob.matches_chars(with_suite())
                 }
             }

@@ -42,7 +42,7 @@ pub(super) fn parse(text: &str) -> Result<FilterExpr, Problem> {
         depth: 0,
     };
     let expr = parser.expression()?;
-    match parser.next_char() {
+    match parser.peek_char() {
         None => Ok(expr),
         Some(')') => Err(parser.problem("this bracket was never opened")),
         Some(_) => Err(parser.problem("expected 'and', 'or' or the end")),
@@ -73,28 +73,28 @@ impl<'a> FilterParser<'a> {
     }
 
     /// Skips whitespace and returns the next character without consuming it.
-    fn next_char(&mut self) -> Option<char> {
+    fn peek_char(&mut self) -> Option<char> {
         let rest = self.rest();
         self.at += rest.len() - rest.trim_start().len();
         self.rest().chars().next()
     }
 
     fn take(&mut self, c: char) -> bool {
-        let found = self.next_char() == Some(c);
+        let found = self.peek_char() == Some(c);
         self.at += if found { c.len_utf8() } else { 0 };
         found
     }
 
     /// Returns the next word, which may be empty, without consuming it.
-    fn word(&mut self) -> &'a str {
-        self.next_char();
+    fn peek_word(&mut self) -> &'a str {
+        self.peek_char();
         let rest = self.rest();
         let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '-');
         &rest[..rest.find(|c| !is_word(c)).unwrap_or(rest.len())]
     }
 
     fn take_word(&mut self, word: &str) -> bool {
-        let found = self.word() == word;
+        let found = self.peek_word() == word;
         self.at += if found { word.len() } else { 0 };
         found
     }
@@ -125,7 +125,7 @@ impl<'a> FilterParser<'a> {
     }
 
     fn factor(&mut self) -> Result<FilterExpr, Problem> {
-        self.next_char();
+        self.peek_char();
         let start = self.at;
         if self.depth > MAX_DEPTH {
             return Err(self.problem(format!(
@@ -138,7 +138,7 @@ impl<'a> FilterParser<'a> {
         } else if self.take('(') {
             let inner = self.expression()?;
             if !self.take(')') {
-                return Err(match self.next_char() {
+                return Err(match self.peek_char() {
                     None => Problem::new(start, "this bracket is not closed"),
                     Some(_) => self.problem("expected 'and', 'or' or ')'"),
                 });
@@ -152,7 +152,7 @@ impl<'a> FilterParser<'a> {
     }
 
     fn condition(&mut self) -> Result<Predicate, Problem> {
-        let word = self.word();
+        let word = self.peek_word();
         let at = self.at;
         let Some((_, form)) = CONDITIONS.iter().find(|(known, _)| *known == word) else {
             return Err(self.no_condition(word));
@@ -169,14 +169,14 @@ impl<'a> FilterParser<'a> {
                 });
             }
         };
-        if self.next_char() == Some('(') {
+        if self.peek_char() == Some('(') {
             return Err(self.problem(format!("'{word}' takes no argument")));
         }
         Ok(Predicate { at, property })
     }
 
     fn no_condition(&mut self, word: &str) -> Problem {
-        let found = match (word, self.next_char()) {
+        let found = match (word, self.peek_char()) {
             ("", None) => return self.problem("expected a condition, found the end"),
             ("", Some(c)) => return self.problem(format!("expected a condition, found '{c}'")),
             ("and" | "or", _) => {
@@ -194,13 +194,13 @@ impl<'a> FilterParser<'a> {
 
     /// Parses a parenthesised argument, and returns it with its position.
     fn argument(&mut self, form: &str) -> Result<(usize, Argument<'a>), Problem> {
-        self.next_char();
+        self.peek_char();
         let open = self.at;
         if !self.take('(') {
             return Err(self.problem(format!("expected an argument in brackets, as in {form}")));
         }
         let not_closed = || Problem::new(open, "this bracket is not closed");
-        self.next_char();
+        self.peek_char();
         let start = self.at;
         let rest = self.rest();
         let argument = if let Some(read) = unquote(rest) {
@@ -218,7 +218,7 @@ impl<'a> FilterParser<'a> {
             Argument::Bare(rest[..end].trim_end())
         };
         if !self.take(')') {
-            return Err(match self.next_char() {
+            return Err(match self.peek_char() {
                 None => not_closed(),
                 Some(_) => {
                     self.problem(r"expected ')'; within a regular expression, write \/ for /")

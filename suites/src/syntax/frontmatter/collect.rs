@@ -41,7 +41,7 @@ impl Collector {
                 if self.open.pop() == Some(Collection::Mapping) {
                     self.keys.pop();
                 }
-                self.value_ends();
+                self.end_value();
                 Ok(())
             }
         }
@@ -101,7 +101,7 @@ impl Collector {
     }
 
     /// Marks the current value of the innermost mapping as complete.
-    fn value_ends(&mut self) {
+    fn end_value(&mut self) {
         if self.open.last() == Some(&Collection::Mapping)
             && let Some(last) = self.keys.last_mut()
         {
@@ -124,7 +124,7 @@ impl Collector {
             return Ok(());
         }
         let taken = self.take(text, null, line);
-        self.value_ends();
+        self.end_value();
         taken
     }
 
@@ -159,8 +159,8 @@ impl Collector {
                 }
                 // V8's line-based parser has no notion of null, so only YAML may leave the value
                 // empty.
-                let is_nothing = null && !self.quirks.lines;
-                return if is_type || is_nothing {
+                let is_absent = null && !self.quirks.lines;
+                return if is_type || is_absent {
                     Ok(())
                 } else {
                     Err((line, self.wrong_negative()))

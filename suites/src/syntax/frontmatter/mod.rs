@@ -117,12 +117,12 @@ impl<N> Fields<N> {
 
     /// Returns whether the test has this flag.
     pub fn has_flag(&self, flag: &str) -> bool {
-        self.flags.iter().any(|own| own == flag)
+        self.flags.iter().any(|listed| listed == flag)
     }
 
     /// Returns whether the test lists this feature.
     pub fn has_feature(&self, feature: &str) -> bool {
-        self.features.iter().any(|own| own == feature)
+        self.features.iter().any(|listed| listed == feature)
     }
 }
 

@@ -164,7 +164,7 @@ impl Module {
                 Ok(value) => {
                     // An assignment replaces an unknown value, but adding to one leaves it unknown.
                     let used = if is_assignment { rest } else { statement };
-                    match module.first_unread(used).cloned() {
+                    match module.first_unsupported(used).cloned() {
                         Some(cause) => module.unsupported.insert((*name).into(), cause),
                         None => module.unsupported.remove(*name),
                     };
@@ -182,7 +182,7 @@ impl Module {
     }
 
     /// Returns the diagnostic for the first name among these tokens whose value is unknown.
-    fn first_unread(&self, tokens: &[Spanned<'_>]) -> Option<&Diagnostic> {
+    fn first_unsupported(&self, tokens: &[Spanned<'_>]) -> Option<&Diagnostic> {
         names(tokens).find_map(|name| self.unsupported.get(name))
     }
 
@@ -278,8 +278,10 @@ impl Module {
                 found.ok_or_else(|| expr.problem("no such element"))?
             }
             Kind::Call(of, arguments) => match (&of.kind, arguments.as_slice()) {
-                (Kind::Name(name), []) if is_collection(name) => ModuleValue::List(Vec::new()),
-                (Kind::Name(name), [argument]) if is_collection(name) => {
+                (Kind::Name(name), []) if is_collection_constructor(name) => {
+                    ModuleValue::List(Vec::new())
+                }
+                (Kind::Name(name), [argument]) if is_collection_constructor(name) => {
                     match self.value(argument, budget)? {
                         ModuleValue::List(items) => ModuleValue::List(items),
                         _ => return Err(argument.problem("expected a list")),
@@ -393,7 +395,7 @@ fn merged(old: ModuleValue, more: ModuleValue) -> Option<ModuleValue> {
 }
 
 /// Returns whether a function only converts one kind of collection to another.
-fn is_collection(name: &str) -> bool {
+fn is_collection_constructor(name: &str) -> bool {
     matches!(name, "set" | "frozenset" | "list" | "tuple")
 }
 

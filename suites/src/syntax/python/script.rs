@@ -20,7 +20,7 @@ use super::{Diagnostic, Problem};
 /// checked for depth. V8's largest file takes about 60,000.
 const MAX_STEPS: usize = 5_000_000;
 /// The maximum call depth.
-const MAX_CALLS: usize = 50;
+const MAX_CALL_DEPTH: usize = 50;
 /// The maximum nesting depth of values.
 const MAX_DEPTH: usize = 16;
 /// The maximum total size of all strings that a program creates, in bytes.
@@ -64,7 +64,7 @@ pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
 struct Run {
     steps: usize,
     call_depth: usize,
-    text: usize,
+    string_bytes: usize,
     /// All scopes that the run created.
     scopes: Vec<Rc<Scope>>,
     tests: Vec<Generated>,
@@ -153,11 +153,17 @@ impl Run {
     }
 
     fn string(&mut self, at: usize, text: String) -> Result<Rc<str>, Problem> {
-        self.text += text.len();
-        if self.text > MAX_TEXT {
+        self.count_text(at, text.len())?;
+        Ok(text.into())
+    }
+
+    /// Counts new text towards [`MAX_TEXT`].
+    fn count_text(&mut self, at: usize, bytes: usize) -> Result<(), Problem> {
+        self.string_bytes += bytes;
+        if self.string_bytes > MAX_TEXT {
             return Err(Problem::new(at, "the program produces too much text"));
         }
-        Ok(text.into())
+        Ok(())
     }
 
     /// Executes statements. Returns the value of the `return` that ended the block, if any.
@@ -414,10 +420,10 @@ impl Run {
                 }
                 given.check_all_used(at, function.parameters.len())?;
                 self.call_depth += 1;
-                if self.call_depth > MAX_CALLS {
+                if self.call_depth > MAX_CALL_DEPTH {
                     return Err(Problem::new(
                         at,
-                        format!("calls nest more than {MAX_CALLS} deep"),
+                        format!("calls nest more than {MAX_CALL_DEPTH} deep"),
                     ));
                 }
                 let returned = self.block(&function.body, &scope)?;
@@ -471,18 +477,20 @@ impl Run {
                 let mut texts = [name.to_string(), source.to_string()];
                 for (key, value) in &pairs {
                     for text in &mut texts {
+                        // Count first, since chained replacements grow the text exponentially.
+                        let added = text.matches(key.as_str()).count() * value.len();
+                        self.count_text(at, text.len() + added)?;
                         *text = text.replace(key.as_str(), value);
-                        self.text += text.len();
                     }
                 }
                 let [name, source] = texts;
                 self.test(at, name, source, expectation, Vec::new())
             }
-            ObjectValue::Method(pairs, keys) => {
+            ObjectValue::Method(pairs, is_keys) => {
                 given.check_all_used(at, 0)?;
                 let items = pairs
                     .iter()
-                    .map(|(key, value)| if keys { key.clone() } else { value.clone() });
+                    .map(|(key, value)| if is_keys { key.clone() } else { value.clone() });
                 Ok(ObjectValue::List(Rc::new(items.collect())))
             }
             _ => Err(Problem::new(at, "this cannot be called")),
@@ -735,6 +743,10 @@ for key in {'k': 'v'}.keys() if False else []:
             text.push_str("x = x + x\n");
         }
         assert!(problem(&text).contains("too much text"));
+        let [b, c, d] = ["$b", "$c", "$d"].map(|key| key.repeat(10_000));
+        let chained =
+            format!("Template('t', '$a')({{'a': '{b}', 'b': '{c}', 'c': '{d}'}}, None)\n");
+        assert!(problem(&chained).contains("too much text"));
         let deep = format!(
             "{}for i in range:\n  x = [x]\n",
             "x = 1\nrange = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17]\n"

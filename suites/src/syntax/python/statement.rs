@@ -132,10 +132,10 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
             ("def", _) => self.define(line, depth),
             ("if", condition) => {
                 let mut branches = vec![self.compound(line, condition, depth)?];
-                while let Some(next) = self.follows(line, "elif") {
+                while let Some(next) = self.accept_clause(line, "elif") {
                     branches.push(self.compound(next, next.keyword().1, depth)?);
                 }
-                let otherwise = match self.follows(line, "else") {
+                let otherwise = match self.accept_clause(line, "else") {
                     Some(next) => {
                         if !matches!(next.keyword().1, [colon] if colon.is_op(":")) {
                             return Err(Problem::new(
@@ -169,7 +169,7 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 
     /// Consumes the next line if it continues the statement that began with `line` and its first
     /// word is `word`.
-    fn follows(&mut self, line: &Line<'t, 'a>, word: &str) -> Option<&'l Line<'t, 'a>> {
+    fn accept_clause(&mut self, line: &Line<'t, 'a>, word: &str) -> Option<&'l Line<'t, 'a>> {
         let next = self
             .lines
             .get(self.next)

@@ -31,7 +31,7 @@ pub struct Spanned<'a> {
 impl Spanned<'_> {
     /// Returns whether this is the operator or bracket `op`.
     pub fn is_op(&self, op: &str) -> bool {
-        matches!(self.token, Token::Op(own) if own == op)
+        matches!(self.token, Token::Op(text) if text == op)
     }
 }
 

@@ -92,11 +92,11 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
 /// Returns the sorted directories of the builds in `out` and `out.gn`, relative to the root.
 pub fn builds(root: &ReadRoot) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
-    for place in BUILDS {
+    for parent in BUILDS {
         found.extend(
-            names_in(root, place)
+            names_in(root, parent)
                 .iter()
-                .map(|name| format!("{place}/{name}"))
+                .map(|name| format!("{parent}/{name}"))
                 .filter(|dir| root.join(dir).join(CONFIG_FILE).is_file()),
         );
     }

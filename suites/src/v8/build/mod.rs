@@ -119,32 +119,32 @@ impl V8Build {
         lenient: bool,
     ) -> Result<Self, OpenError> {
         let LocatedBuild { dir, file, bytes } = found;
-        let stated = config::read(&bytes, dialect, keys, lenient).map_err(|source| {
+        let parsed = config::read(&bytes, dialect, keys, lenient).map_err(|source| {
             OpenError::BuildConfig {
                 file: file.clone(),
                 source,
             }
         })?;
-        let mut variables = stated.variables;
+        let mut variables = parsed.variables;
         if dialect.layout == Layout::PerMode {
             for variable in UNCONFIGURED {
                 let is_stated = options.v8.build.names().contains(&variable);
                 variables.insert(variable.into(), is_stated.into());
             }
         }
-        let simulator = stated
+        let simulator = parsed
             .simulator
-            .unwrap_or_else(|| is_foreign(dialect, &stated.arch));
+            .unwrap_or_else(|| is_foreign(dialect, &parsed.arch));
         let mut build = Self {
             dir: Some(dir),
-            arch: stated.arch,
+            arch: parsed.arch,
             mode: Mode::Release,
             config: Some(file.clone()),
-            missing: stated.missing,
+            missing: parsed.missing,
             variables,
             properties: dialect.build.properties,
             keys: by_name(keys),
-            mips: stated.mips,
+            mips: parsed.mips,
             simulator,
         };
         build.mode = match (
@@ -263,13 +263,13 @@ impl V8Build {
             arch,
         };
         build.set(Property::Debug, mode.has_debug_flags());
-        for with in options.v8.build.names() {
-            match BUILD_OPTIONS.iter().find(|(name, _)| *name == with) {
+        for option in options.v8.build.names() {
+            match BUILD_OPTIONS.iter().find(|(name, _)| *name == option) {
                 Some((_, property)) => build.set(*property, true),
                 None => {
                     build
                         .variables
-                        .entry(with.to_owned())
+                        .entry(option.to_owned())
                         .and_modify(|value| *value = true.into());
                 }
             }

@@ -21,13 +21,13 @@ const COMPUTED: [(&str, &str); 4] = [
 
 impl V8Build {
     /// Returns the variables for status file conditions. `extra_flags` are the run's extra flags.
-    /// `never` lists the variables that the upstream runner always sets to false.
+    /// `false_variables` lists the variables that the upstream runner always sets to false.
     pub fn variables(
         &self,
         options: &Options,
         extra_flags: &[String],
         dialect: &Dialect,
-        never: &[String],
+        false_variables: &[String],
     ) -> Variables {
         let mut variables = Variables::default();
         // Status files of V8 7.9 still use no_snap, but its builds no longer define it.
@@ -41,7 +41,7 @@ impl V8Build {
             }
         }
         // These override the configuration (V8 13.8 base_runner.py 627 to 652).
-        for name in never {
+        for name in false_variables {
             variables.set(name, false);
         }
         for name in dialect.none_variables {
@@ -51,13 +51,13 @@ impl V8Build {
         if self.variables.contains_key("shared_ro_heap")
             && !self.variables.contains_key("js_shared_memory")
         {
-            let cages =
+            let has_separate_cages =
                 self.is("pointer_compression") && !self.is("pointer_compression_shared_cage");
             let barriers =
                 self.variables.get("write_barriers") != Some(&ConditionValue::Bool(false));
             variables.set(
                 "no_js_shared_memory",
-                !self.is("shared_ro_heap") || cages || !barriers,
+                !self.is("shared_ro_heap") || has_separate_cages || !barriers,
             );
         }
         variables.set("novfp3", options.v8.novfp3);
@@ -162,7 +162,7 @@ pub fn variables(
     }
     variables.set(ALWAYS, true);
     variables.constants(constants(tables, dialect).iter().map(String::as_str));
-    for name in dialect.variables {
+    for name in dialect.false_variables {
         variables.set(*name, false);
     }
     if tree.newer {
@@ -224,10 +224,10 @@ pub fn check_keys(
         return Err(invalid(BuildConfigError::Lacks((*key).into())));
     }
     let file = file.display();
-    let doubt = |key| {
+    let warning = |key| {
         format!(
             "{file} lacks the key '{key}': conditions that use it are unknown, and elsewhere it is treated as false"
         )
     };
-    Ok(missing.into_iter().map(doubt).collect())
+    Ok(missing.into_iter().map(warning).collect())
 }

@@ -439,7 +439,7 @@ pub const V5_4: Dialect = Dialect {
     vocabulary: Vocabulary::Classic,
     quoted_flags: false,
     keeps_extra_flags: true,
-    sharding: Sharding::Subtests,
+    sharding: Sharding::Instances,
     template_exit_code_counts: false,
     lines_exit_code_counts: false,
     lines_skip_hashes: false,
@@ -468,7 +468,7 @@ pub const V6_5: Dialect = Dialect {
 /// V8 5.1 and 5.2: Ignition may be an option rather than a variant.
 pub const V5_2: Dialect = Dialect {
     name: "V8 5.2",
-    variables: &["ignition"],
+    false_variables: &["ignition"],
     ..V5_4
 };
 
@@ -511,7 +511,7 @@ pub const V3_14: Dialect = Dialect {
     gc_stress_flags: &[],
     timeouts: Timeouts {
         slow_archs: &["android_arm", "android_ia32", "arm", "mipsel", "mips"],
-        words: &[("--stress-opt", 4.0)],
+        arg_factors: &[("--stress-opt", 4.0)],
         slow: 1.0,
         ..V5_4.timeouts
     },

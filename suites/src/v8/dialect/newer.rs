@@ -40,11 +40,11 @@ pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
     code.rules_of_judges(&mut rules);
     code.rules_of_suites(&mut rules);
     if !root.join("tools/testrunner").is_dir() {
-        let lack = format!(
+        let warning = format!(
             "there is no tools/testrunner; using the variants and flags of {}",
             NEWEST.name
         );
-        return (rules, vec![lack]);
+        return (rules, vec![warning]);
     }
     (rules, code.warnings)
 }
@@ -87,23 +87,25 @@ impl RunnerCode<'_> {
             "relative_to(cwd)",
             "self._get_files_params() + self.get_flags()",
         );
-        let flags = &mut rules.contradictions;
+        let contradictions = &mut rules.contradictions;
         // In newer versions, `negate_flag` has moved from `testcase.py` to `variants.py`.
-        flags.values_lack_negation = !self.has(TEST_CASE, "def negate_flag(normalized_flag)")
+        contradictions.values_lack_negation = !self
+            .has(TEST_CASE, "def negate_flag(normalized_flag)")
             && self.is_new(
                 VARIANTS,
                 "'=' in flag",
                 "def negate_flag(flag): if flag.startswith(",
             );
-        flags.fuzzing_covers_all = self.is_new(
+        contradictions.fuzzing_covers_all = self.is_new(
             TEST_CASE,
             "'--fuzzing' in flags",
             "remove_flags_after(flags, '--fuzzing')",
         );
-        flags.no_abort_switch = self.has(TEST_CASE, "'--no-abort-on-contradictory-flags'");
-        flags.processing_mode_switch =
+        contradictions.no_abort_switch = self.has(TEST_CASE, "'--no-abort-on-contradictory-flags'");
+        contradictions.processing_mode_switch =
             self.has(TEST_CASE, "'--flag-processing-mode=ignore-contradictions'");
-        flags.overwriting_switch = self.has(TEST_CASE, "'--allow-overwriting-for-next-flag'");
+        contradictions.overwriting_switch =
+            self.has(TEST_CASE, "'--allow-overwriting-for-next-flag'");
     }
 
     fn rules_of_judges(&mut self, rules: &mut Dialect) {

@@ -344,7 +344,7 @@ const TIMEOUTS_7_0: Timeouts = Timeouts {
         "arm", "mips", "mipsel", "mips64", "mips64el", "s390", "s390x", "arm64",
     ],
     builds: &[("predictable", 2.0)],
-    words: &[("--stress-opt", 4.0), ("--noenable-vfp3", 2.0)],
+    arg_factors: &[("--stress-opt", 4.0), ("--noenable-vfp3", 2.0)],
     args_in_source: true,
     slow: 1.0,
     always: 2.0,

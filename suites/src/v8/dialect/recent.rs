@@ -173,7 +173,7 @@ const V10_3: Dialect = Dialect {
     name: "V8 10.3",
     suites: &SUITES_10_3,
     timeouts: Timeouts {
-        words: &[
+        arg_factors: &[
             ("--stress-opt", 4.0),
             ("--jitless", 2.0),
             ("--no-turbofan", 2.0),
@@ -224,7 +224,7 @@ const V10_7: Dialect = Dialect {
     name: "V8 10.7",
     suites: &SUITES_10_7,
     timeouts: Timeouts {
-        words: &[
+        arg_factors: &[
             ("--jitless", 2.0),
             ("--no-turbofan", 2.0),
             ("--noenable-vfp3", 2.0),

@@ -66,7 +66,7 @@ pub struct Dialect {
     /// does not list them.
     pub constants: &'static [&'static str],
     /// Variables that are false even if a variant has the same name.
-    pub variables: &'static [&'static str],
+    pub false_variables: &'static [&'static str],
     /// Variables with the value `None`, which is unequal to everything else.
     pub none_variables: &'static [&'static str],
     /// The suites.
@@ -250,8 +250,8 @@ pub struct Timeouts {
     pub builds: &'static [(&'static str, f64)],
     /// The factors for command-line arguments. A factor applies once, even if its argument is
     /// repeated.
-    pub words: &'static [(&'static str, f64)],
-    /// Whether [`Self::words`] also apply if they occur only in the test's source.
+    pub arg_factors: &'static [(&'static str, f64)],
+    /// Whether [`Self::arg_factors`] also apply if they occur only in the test's source.
     pub args_in_source: bool,
     /// The factor for tests marked SLOW.
     pub slow: f64,
@@ -264,7 +264,7 @@ impl Timeouts {
     /// flags from the test's source.
     pub fn factor_for_args(&self, args: &[Arg], source: &[String]) -> f64 {
         let mut product = 1.0;
-        for (word, factor) in self.words {
+        for (word, factor) in self.arg_factors {
             let is_word = |arg: &&Arg| matches!(arg, Arg::Text(text) if text == word);
             // `args` includes the source's flags. If those are to be ignored, the factor applies
             // only if the argument also occurs elsewhere.

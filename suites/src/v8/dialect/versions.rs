@@ -440,7 +440,7 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
         (SANITIZED, 1.5),
         ("is_full_debug", 4.0),
     ],
-    words: &[
+    arg_factors: &[
         ("--stress-opt", 4.0),
         ("--jitless", 2.0),
         ("--no-opt", 2.0),
@@ -544,7 +544,7 @@ pub const V9_2: Dialect = Dialect {
     timeouts: TIMEOUTS_9_2,
     term_grace: None,
     constants: CONSTANTS,
-    variables: &[],
+    false_variables: &[],
     none_variables: &[],
     suites: &SUITES_9_2,
     variants: VARIANTS_9_2,

@@ -194,7 +194,7 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
         // Status files usually refer to a variable by its name in `BuildConfig`. If the runner
         // exposes it only under other names, the key defines each of these as well, and the
         // original name remains for the runner's use.
-        let own = Key {
+        let original = Key {
             key: key.clone(),
             variable: (*variable).into(),
             inverted,
@@ -208,9 +208,9 @@ fn keys(config: &str, base_runner: &str) -> Vec<Key> {
         found.extend(other.map(|(name, _)| Key {
             variable: name.clone(),
             shown: None,
-            ..own.clone()
+            ..original.clone()
         }));
-        found.push(own);
+        found.push(original);
     }
     found
 }

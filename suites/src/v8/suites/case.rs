@@ -188,11 +188,11 @@ impl V8Test {
     /// Returns the order of a command line's parts: the suite's if it defines one, or else the
     /// version's.
     fn order(&self) -> &[Part] {
-        let own = self.suite.rules.order;
-        if own.is_empty() {
+        let suite_order = self.suite.rules.order;
+        if suite_order.is_empty() {
             self.suite.tree.tables.order.as_slice()
         } else {
-            own
+            suite_order
         }
     }
 
@@ -230,9 +230,9 @@ impl V8Test {
         if context.outcomes.has(Outcomes::FAIL_PHASE_ONLY) && self.suite.has_frontmatter() {
             return context.expectation(None);
         }
-        let in_order = |part: &&Part| **part != Part::Files;
+        let is_flags_part = |part: &&Part| **part != Part::Files;
         let collect = |with_extra: bool| -> Vec<String> {
-            let parts = self.order().iter().filter(in_order);
+            let parts = self.order().iter().filter(is_flags_part);
             parts
                 .filter(|part| with_extra || **part != Part::Extra)
                 .flat_map(|part| flags.part(*part))

@@ -44,14 +44,14 @@ fn is_space(byte: u8) -> bool {
 pub fn directives_of_file(
     root: &ReadRoot,
     path: &Path,
-    known: Directives,
+    supported: Directives,
     quoted: bool,
 ) -> io::Result<Result<FoundDirectives, SourceError>> {
     let mut found = FoundDirectives::default();
     let mut result = Ok(());
     root.read_in_pieces(path, independent_start, |piece| {
         if result.is_ok() {
-            result = add(&mut found, piece, known, quoted);
+            result = add(&mut found, piece, supported, quoted);
         }
     })?;
     Ok(result.map(|()| found))
@@ -88,11 +88,11 @@ fn independent_start(source: &[u8]) -> usize {
 /// A malformed directive: flags with an unclosed quote, or a variable without exactly one `=`.
 pub fn directives(
     source: &[u8],
-    known: Directives,
+    supported: Directives,
     quoted: bool,
 ) -> Result<FoundDirectives, SourceError> {
     let mut found = FoundDirectives::default();
-    add(&mut found, source, known, quoted)?;
+    add(&mut found, source, supported, quoted)?;
     Ok(found)
 }
 
@@ -100,7 +100,7 @@ pub fn directives(
 fn add(
     found: &mut FoundDirectives,
     source: &[u8],
-    known: Directives,
+    supported: Directives,
     quoted: bool,
 ) -> Result<(), SourceError> {
     // A directive extends to the end of its line, so another one of the same kind cannot start
@@ -121,7 +121,7 @@ fn add(
         let start = at + 2 + spaces;
         let rest = &source[start..];
         match rest.first() {
-            Some(b'F') if known.flags && at >= flags_end && rest.starts_with(b"Flags:") => {
+            Some(b'F') if supported.flags && at >= flags_end && rest.starts_with(b"Flags:") => {
                 let text = line(rest, b"Flags:".len());
                 flags_end = start + b"Flags:".len() + text.len();
                 let text = lossy(text);
@@ -135,13 +135,13 @@ fn add(
                         .extend(text.split_whitespace().map(String::from));
                 }
             }
-            Some(b'F') if known.files && at >= files_end && rest.starts_with(b"Files:") => {
+            Some(b'F') if supported.files && at >= files_end && rest.starts_with(b"Files:") => {
                 let text = line(rest, b"Files:".len());
                 files_end = start + b"Files:".len() + text.len();
                 found.files.extend(words(text));
             }
             Some(b'E')
-                if known.env
+                if supported.env
                     && found.env.is_none()
                     && rest.starts_with(b"Environment Variables:") =>
             {
@@ -157,11 +157,11 @@ fn add(
                     }
                 }
             }
-            Some(b'E') if known.file_name && rest.starts_with(b"Env: TEST_FILE_NAME") => {
+            Some(b'E') if supported.file_name && rest.starts_with(b"Env: TEST_FILE_NAME") => {
                 found.file_name = true;
             }
             Some(b'N') => found.no_harness |= is_line(source, at, b"// NO HARNESS"),
-            Some(b'M') if known.module => found.module |= is_line(source, at, b"// MODULE"),
+            Some(b'M') if supported.module => found.module |= is_line(source, at, b"// MODULE"),
             _ => {}
         }
     }

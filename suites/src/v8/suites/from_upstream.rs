@@ -19,9 +19,9 @@ const MUST_FAIL: &str = "expected exit with an error";
 const INVERTED: &str = "inverted outcome";
 
 /// Returns our equivalent of the upstream runner's judge for a test, if there is one.
-pub fn judging(suite: &V8Suite, own: &UpstreamTest) -> Option<Judging> {
+pub fn judging(suite: &V8Suite, upstream: &UpstreamTest) -> Option<Judging> {
     let usual = suite.rules.judging;
-    let judging = match own.judge.as_deref() {
+    let judging = match upstream.judge.as_deref() {
         None => usual,
         Some("BaseOutProc") => Judging::ExitCode,
         Some("ExpectedOutProc") => Judging::Lines { comments: false },
@@ -37,7 +37,7 @@ pub fn judging(suite: &V8Suite, own: &UpstreamTest) -> Option<Judging> {
         Some(_) => return None,
     };
     let can_invert = matches!(judging, Judging::Failed | Judging::Test262);
-    (can_invert || !own.has(INVERTED)).then_some(judging)
+    (can_invert || !upstream.has(INVERTED)).then_some(judging)
 }
 
 /// Builds the case for a test that the upstream runner listed.
@@ -46,12 +46,12 @@ pub fn judging(suite: &V8Suite, own: &UpstreamTest) -> Option<Judging> {
 /// The test has no command, or no known judge.
 pub fn case(
     suite: &Arc<V8Suite>,
-    own: &UpstreamTest,
+    upstream: &UpstreamTest,
     context: CaseContext<'_>,
 ) -> Result<TestCase, TestError> {
     let dialect = suite.tree.dialect();
     let root = suite.run.root();
-    let (shell, words) = own.argv.split_first().ok_or(FileError::NoSuchTest)?;
+    let (shell, words) = upstream.argv.split_first().ok_or(FileError::NoSuchTest)?;
     let mut args = Vec::new();
     for word in words.iter().chain(&context.status_flags) {
         let is_file = dialect.relative_paths && !word.starts_with('-') && root.join(word).is_file();
@@ -65,7 +65,8 @@ pub fn case(
         let required = dialect.predictable != Predictable::All;
         (Judge::Allocations { required }, None, Expectation::pass())
     } else {
-        let (judge, file) = judge(suite, own, &context.name.name).ok_or(FileError::NoSuchTest)?;
+        let (judge, file) =
+            judge(suite, upstream, &context.name.name).ok_or(FileError::NoSuchTest)?;
         // The upstream runner has already checked the flags for contradictions.
         (judge, file, context.expectation(None))
     };
@@ -83,9 +84,9 @@ pub fn case(
             expectation,
         )
     };
-    let mut case = own.applied_to(case, root);
+    let mut case = upstream.applied_to(case, root);
     for (name, value) in &mut case.env {
-        if name.ends_with("SAN_OPTIONS") && own.env.contains_key(name) {
+        if name.ends_with("SAN_OPTIONS") && upstream.env.contains_key(name) {
             *value = adapted_sanitizer_options(name, value, &suite.run.options);
         }
     }
@@ -106,31 +107,37 @@ fn program(suite: &V8Suite, path: &Path) -> Program {
 
 /// Returns the judge of the test with this name, and the file with which it usually compares the
 /// output.
-fn judge(suite: &Arc<V8Suite>, own: &UpstreamTest, name: &str) -> Option<(Judge, Option<Arg>)> {
+fn judge(
+    suite: &Arc<V8Suite>,
+    upstream: &UpstreamTest,
+    name: &str,
+) -> Option<(Judge, Option<Arg>)> {
     let test = V8Test {
         suite: Arc::clone(suite),
         key: TestKey::default(),
         prepared: V8TestData {
-            exception: own.text("expected exception").map(String::from),
-            asynchronous: own.has("expected report of completion"),
+            exception: upstream.text("expected exception").map(String::from),
+            asynchronous: upstream.has("expected report of completion"),
             ..V8TestData::default()
         },
     };
-    let (mut judge, file) = test.judging_by(judging(suite, own)?, name, own.reverse);
+    let (mut judge, file) = test.judging_by(judging(suite, upstream)?, name, upstream.reverse);
     match &mut judge {
         Judge::Template {
             fails, basename, ..
         } => {
-            *fails = own.boolean(MUST_FAIL).unwrap_or(*fails);
-            let own_name = own.file.as_deref().and_then(Path::file_name);
+            *fails = upstream.boolean(MUST_FAIL).unwrap_or(*fails);
+            let file_name = upstream.file.as_deref().and_then(Path::file_name);
             if !suite.tree.dialect().message_basename_is_js
-                && let Some(own_name) = own_name
+                && let Some(file_name) = file_name
             {
-                *basename = own_name.display().to_string();
+                *basename = file_name.display().to_string();
             }
         }
-        Judge::FileCheck { fails, .. } => *fails = own.boolean(MUST_FAIL).or(*fails),
-        Judge::Exception { negative, .. } => *negative = own.boolean(INVERTED).unwrap_or(*negative),
+        Judge::FileCheck { fails, .. } => *fails = upstream.boolean(MUST_FAIL).or(*fails),
+        Judge::Exception { negative, .. } => {
+            *negative = upstream.boolean(INVERTED).unwrap_or(*negative)
+        }
         _ => {}
     }
     Some((judge, file))

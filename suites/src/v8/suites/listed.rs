@@ -12,7 +12,7 @@ use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::files::{binary, read_text};
 use crate::kind::{RunFacts, Source};
 use crate::kit::error::{OpenError, ReadError};
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 use crate::kit::{owned, text_arg};
 use crate::syntax::python::generate;
 use crate::syntax::shlex;
@@ -40,7 +40,7 @@ pub struct ListingInputs<'a> {
     /// The facts that all tests of the run share.
     pub run: &'a RunFacts,
     /// The suite's directory.
-    pub dir: &'a Place,
+    pub dir: &'a ArgDir,
     /// The suite's program.
     pub program: &'a Program,
     /// The settings read from the suite's `testcfg.py`.
@@ -62,8 +62,8 @@ pub fn list(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
             files,
         } => templates(dir, throws, expectation, files, inputs.run.root()),
         Listing::Fuzzer { dirs, named_by } => {
-            let own = inputs.config.sub_tests.clone();
-            let dirs = own.unwrap_or_else(|| owned(dirs));
+            let configured = inputs.config.sub_tests.clone();
+            let dirs = configured.unwrap_or_else(|| owned(dirs));
             fuzzer(inputs.run.root(), dir, dirs, named_by)
         }
         Listing::Benchmarks { second_gbemu } => Ok(BENCHMARKS
@@ -192,7 +192,7 @@ fn python_flags(text: &str) -> Vec<String> {
 
 /// Lists the tests of simdjs (V8 5.4 `test/simdjs/testcfg.py`). V8 lists the benchmarks in
 /// directory order.
-fn simdjs(root: &ReadRoot, dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
+fn simdjs(root: &ReadRoot, dir: &ArgDir) -> Result<Vec<ListedTest>, OpenError> {
     let test = |name: String| {
         let file = format!("data/src/{name}.js");
         let source = Source::File(dir.join(&file));
@@ -240,7 +240,7 @@ fn files(root: &ReadRoot, dir: &Path) -> Result<Vec<String>, OpenError> {
 /// Lists the tests of preparser: V8 5.4 and, with `expectation`, V8 3.14
 /// `test/preparser/testcfg.py`.
 fn templates(
-    dir: &Place,
+    dir: &ArgDir,
     throws: &'static str,
     expectation: bool,
     with_files: bool,
@@ -308,20 +308,18 @@ fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>,
     for line in text.lines() {
         let line = line.split('#').next().unwrap_or_default().trim();
         let parts: Vec<&str> = line.split(':').collect();
-        let (name, words) = match parts.as_slice() {
+        let (name, error_args) = match parts.as_slice() {
             [name] if is_word(name) => (name, String::new()),
             [name, error] if is_word(name) && is_word(error) => (name, (*error).to_owned()),
-            [name, error, place] if is_word(name) && is_word(error) => {
-                match place.split_once(',') {
-                    Some((begin, end)) if is_number(begin) && is_number(end) => {
-                        (name, format!("{error} {begin} {end}"))
-                    }
-                    _ => continue,
+            [name, error, span] if is_word(name) && is_word(error) => match span.split_once(',') {
+                Some((begin, end)) if is_number(begin) && is_number(end) => {
+                    (name, format!("{error} {begin} {end}"))
                 }
-            }
+                _ => continue,
+            },
             _ => continue,
         };
-        found.insert((*name).to_owned(), words);
+        found.insert((*name).to_owned(), error_args);
     }
     Ok(found)
 }
@@ -330,7 +328,7 @@ fn expectations(root: &ReadRoot, path: &Path) -> Result<HashMap<String, String>,
 /// Directories that do not exist are skipped.
 fn fuzzer(
     root: &ReadRoot,
-    dir: &Place,
+    dir: &ArgDir,
     mut kinds: Vec<String>,
     named_by: NamedBy,
 ) -> Result<Vec<ListedTest>, OpenError> {
@@ -366,7 +364,7 @@ fn fuzzer(
 }
 
 /// Returns the test of one benchmark (V8 5.4 to 13.8 `test/benchmarks/testcfg.py`).
-fn benchmark(dir: &Place, name: &str, second_gbemu: bool) -> ListedTest {
+fn benchmark(dir: &ArgDir, name: &str, second_gbemu: bool) -> ListedTest {
     let file = |name: &str| dir.arg(&format!("data/{name}.js"));
     let mut args = Vec::new();
     if name.starts_with("kraken/") {
@@ -456,24 +454,24 @@ mod tests {
 
     use super::*;
 
-    fn tree(files: &[(&str, &str)]) -> (tempfile::TempDir, Place) {
+    fn tree(files: &[(&str, &str)]) -> (tempfile::TempDir, ArgDir) {
         let root = tempfile::tempdir().unwrap();
         for (name, text) in files {
             let path = root.path().join("test/s").join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let dir = Place::new(root.path(), &root.path().join("test/s"));
+        let dir = ArgDir::new(root.path(), &root.path().join("test/s"));
         (root, dir)
     }
 
-    fn listed(root: &Path, dir: &Place, listing: Listing) -> Result<Vec<ListedTest>, OpenError> {
+    fn listed(root: &Path, dir: &ArgDir, listing: Listing) -> Result<Vec<ListedTest>, OpenError> {
         listed_with(root, dir, listing, &SuiteConfig::default())
     }
 
     fn listed_with(
         root: &Path,
-        dir: &Place,
+        dir: &ArgDir,
         listing: Listing,
         config: &SuiteConfig,
     ) -> Result<Vec<ListedTest>, OpenError> {

@@ -20,12 +20,12 @@ use crate::kit::error::OpenError;
 use crate::kit::option_groups::Framework;
 use crate::kit::options::Shell;
 use crate::kit::owned;
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
-use crate::v8::own_listing::{unknown_code, unknown_judging};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tables::{feature_flags, skipped_features};
 use crate::v8::tree::{D8, V8Tree};
+use crate::v8::upstream_listing::{unknown_code, unknown_judging};
 
 impl V8Tree {
     fn rules(&self, name: &str) -> Option<&'static SuiteRules> {
@@ -196,7 +196,7 @@ impl SuiteOpener<'_> {
             rules,
             test_dirs: test_dirs
                 .iter()
-                .map(|test_dir| Place::new(root, test_dir))
+                .map(|test_dir| ArgDir::new(root, test_dir))
                 .collect(),
             walk: walk_rules(rules, &config, tree.build.has(Property::NoI18n)),
             programs: shells(&listed)
@@ -220,7 +220,7 @@ impl SuiteOpener<'_> {
             program,
             flag_tables: FlagTables::default(),
             source_flags: match config.default_flags {
-                Some(own) if rules.proposals => own,
+                Some(configured) if rules.proposals => configured,
                 _ => owned(rules.source_flags),
             },
             feature_flags: Vec::new(),
@@ -240,7 +240,7 @@ impl SuiteOpener<'_> {
             && match self.rules.listing {
                 Listing::Fuzzer { .. } | Listing::Nothing => false,
                 Listing::Binary(_) => true,
-                _ => !self.run.options.lists,
+                _ => !self.run.options.list_only,
             };
         if !needs_one {
             return None;
@@ -250,7 +250,7 @@ impl SuiteOpener<'_> {
 
     /// Removes the tests whose programs have not been built, and returns those programs.
     fn remove_unbuilt(&self, listed: &mut Vec<ListedTest>) -> Vec<Missing> {
-        if self.run.build.dir.is_none() || self.run.options.lists {
+        if self.run.build.dir.is_none() || self.run.options.list_only {
             return Vec::new();
         }
         let missing: Vec<Missing> = shells(listed)
@@ -343,7 +343,7 @@ pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: TypedPath<'_>) -> Op
     // the test is selected only if the argument was given as a name.
     let is_test = |name: &str| {
         dirs.iter()
-            .any(|dir| has_extension(&suite.join(dir).join(name), rules))
+            .any(|dir| exists_with_extension(&suite.join(dir).join(name), rules))
     };
     if is_test(name) && (is_name || !(is_dir || is_file_of_test)) {
         return Some(Pattern::Exact((*name).to_owned()));
@@ -362,7 +362,7 @@ pub fn pattern_for(rules: &SuiteRules, suite: &Path, typed: TypedPath<'_>) -> Op
 }
 
 /// Returns whether `file` with one of the suite's extensions appended is an existing file.
-fn has_extension(file: &Path, rules: &SuiteRules) -> bool {
+fn exists_with_extension(file: &Path, rules: &SuiteRules) -> bool {
     let with = |extension: &&str| {
         let mut file = file.as_os_str().to_owned();
         file.push(extension);

@@ -29,7 +29,7 @@ use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::V8Options;
 use crate::kit::owned;
-use crate::kit::place::Place;
+use crate::kit::place::ArgDir;
 
 mod case;
 mod directives;
@@ -50,9 +50,9 @@ pub struct V8Suite {
     /// The version's rules for this suite.
     pub rules: &'static SuiteRules,
     /// The suite's directory.
-    pub dir: Place,
+    pub dir: ArgDir,
     /// The directories that contain the tests, in byte order, as V8 walks them.
-    pub test_dirs: Vec<Place>,
+    pub test_dirs: Vec<ArgDir>,
     /// Rules that decide which files in [`Self::test_dirs`] are tests.
     pub walk: WalkRules,
     /// The tests that are not plain files; empty if each file is a test.
@@ -103,12 +103,12 @@ impl V8Suite {
     /// Returns the program that runs a test.
     pub fn program_of(&self, test: TestKey) -> &Program {
         let shell = self.listed(test).and_then(|test| test.shell.as_ref());
-        let own = shell.and_then(|shell| self.programs.iter().find(|(name, _)| name == shell));
-        own.map_or(&self.program, |(_, program)| program)
+        let named = shell.and_then(|shell| self.programs.iter().find(|(name, _)| name == shell));
+        named.map_or(&self.program, |(_, program)| program)
     }
 
     /// Returns the directory in [`Self::test_dirs`] that contains a test's file.
-    pub fn dir_of(&self, key: FileKey) -> &Place {
+    pub fn dir_of(&self, key: FileKey) -> &ArgDir {
         self.test_dirs
             .get(usize::from(key.dir))
             .unwrap_or(&self.dir)
@@ -233,7 +233,7 @@ impl SuiteKind for Arc<V8Suite> {
         let others = self.programs.iter().map(|(_, program)| program);
         let places = self.test_dirs.iter().chain([&self.dir]);
         let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
-        let mut options = owned(&V8Options::FOR_OWN_SUITES);
+        let mut options = owned(&V8Options::FOR_V8_SUITES);
         if self.has_frontmatter() {
             options.push("one-mode".into());
         }
@@ -313,16 +313,16 @@ impl SuiteKind for Arc<V8Suite> {
         }))
     }
 
-    fn supports_upstream(&self, own: &UpstreamTest) -> bool {
-        from_upstream::judging(self, own).is_some()
+    fn supports_upstream(&self, upstream: &UpstreamTest) -> bool {
+        from_upstream::judging(self, upstream).is_some()
     }
 
     fn case_from_upstream(
         &self,
-        own: &UpstreamTest,
+        upstream: &UpstreamTest,
         context: CaseContext<'_>,
     ) -> Result<TestCase, TestError> {
-        from_upstream::case(self, own, context)
+        from_upstream::case(self, upstream, context)
     }
 
     /// Returns the suite's directories and the files that it puts before and after each test.

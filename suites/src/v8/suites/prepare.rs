@@ -103,11 +103,11 @@ fn plain(
     } else {
         Meta::default()
     };
-    let tests = suite.dir_of(key);
+    let test_dir = suite.dir_of(key);
     files.extend(
         meta.scripts
             .iter()
-            .map(|script| tests.arg_normalized(run.root(), script)),
+            .map(|script| test_dir.arg_normalized(run.root(), script)),
     );
     if let Some(script) = rules.per_directory_script {
         let directories = name
@@ -116,8 +116,8 @@ fn plain(
         let scripts = [script.to_owned()].into_iter().chain(directories);
         files.extend(
             scripts
-                .filter(|script| tests.join(script).exists())
-                .map(|script| tests.arg(&script)),
+                .filter(|script| test_dir.join(script).exists())
+                .map(|script| test_dir.arg(&script)),
         );
     }
     if found.module {

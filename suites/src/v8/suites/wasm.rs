@@ -52,7 +52,7 @@ impl FlagTables {
     /// Returns the directory, with a trailing slash, that replaces `/wasm/jsapi/` for tests in
     /// `directory`. If several proposals match, the last one wins: in V8, each replaces the one
     /// before.
-    fn scripts(&self, directory: &str) -> String {
+    fn script_dir(&self, directory: &str) -> String {
         if directory.contains("wpt") {
             return "wpt/".into();
         }
@@ -111,7 +111,7 @@ pub fn meta(source: &[u8], name: &str, tables: &FlagTables) -> Result<Meta, Sour
         if let Some(script) = rest.strip_prefix("script=") {
             let script = script.trim_end_matches('\r');
             found.scripts.push(match script.strip_prefix(WPT_ROOT) {
-                Some(below) => format!("{}{below}", tables.scripts(directory)),
+                Some(below) => format!("{}{below}", tables.script_dir(directory)),
                 None if script.starts_with('/') => {
                     return Err(SourceError::Script(script.into()));
                 }

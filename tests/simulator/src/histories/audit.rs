@@ -8,7 +8,7 @@ use flotilla_execution::executor::{
 };
 use flotilla_messages::{CaseId, Outcome, Place, RunEnd, StopReason, TestReport};
 use flotilla_net::trust::TrustedKeys;
-use flotilla_scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
+use flotilla_scheduler::{ConfirmResults, Effect, INFRA_RETRIES, Input};
 
 use super::plan::{ANCHOR, Fault, FaultKind, MILLI, Micros, Nature, key};
 use super::pool::{NO_SPACE, stamp};
@@ -284,7 +284,7 @@ impl Audit {
         // Only a liar or a flaky test makes machines disagree.
         let is_flaky = |test| room.plan.test(CaseId(test)).nature == Nature::Flaky;
         let has_liar = |(_, fault): &(_, Fault)| matches!(fault.kind, FaultKind::Liar(_));
-        let may_disagree = plan.confirm != ConfirmFailures::Off
+        let may_disagree = plan.confirm != ConfirmResults::Off
             && (plan.tests.clone().any(is_flaky) || room.plan.faults.iter().any(has_liar));
         let (code, ending) = match summary.stopped {
             Some(StopReason::WrongResults) if may_disagree => (5, "exit 5: wrong results"),
@@ -308,8 +308,7 @@ impl Audit {
             "exit code: {exit_code:?} instead of {ending}"
         );
 
-        if plan.local_jobs > 0 && plan.confirm == ConfirmFailures::All && summary.stopped.is_none()
-        {
+        if plan.local_jobs > 0 && plan.confirm == ConfirmResults::All && summary.stopped.is_none() {
             assert!(
                 self.slandered.is_none(),
                 "confirmation: a liar has made {:?} fail",

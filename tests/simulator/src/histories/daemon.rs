@@ -22,7 +22,7 @@ use flotilla_net::trust::{
 use super::network::Listener;
 use super::plan::{ANCHOR, KEYS, MILLI, SECOND, Site, address, key, machine_at};
 use super::room::{Pid, Room, Timer, effects};
-use super::step::{News, Socket, Step};
+use super::step::{Socket, SocketEvent, Step};
 use super::work::WorkPort;
 
 pub struct Daemon {
@@ -172,7 +172,7 @@ impl Daemon {
             for bytes in &all {
                 room.send(
                     socket,
-                    News::Status(StatusMessage::Statement(bytes.clone().into())),
+                    SocketEvent::Status(StatusMessage::Statement(bytes.clone().into())),
                 );
             }
         }
@@ -304,7 +304,7 @@ impl Daemon {
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
                 Tell(key, message) => room.post(Step::Status(status::Input::Tell(key, message))),
                 LookUp(_) => {}
-                LimitLinks(_) | Confirm(_) => unreachable!("no room is large"),
+                LimitLinks(_) | FindUnconfirmed(_) => unreachable!("no room is large"),
                 Check { key, address } => {
                     let to = machine_at(address);
                     let limit = room.time + 5 * SECOND;
@@ -328,11 +328,11 @@ impl Daemon {
         }
     }
 
-    fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
+    fn link(&mut self, room: &mut Room, socket: Socket, news: SocketEvent) {
         let link = room.endpoint(socket).id;
         let remote = room.endpoint(socket).remote;
         let input = match news {
-            News::Up(hello, allowance) => {
+            SocketEvent::Up(hello, allowance) => {
                 self.links.insert(link, socket);
                 status::Input::Up {
                     link,
@@ -342,10 +342,10 @@ impl Daemon {
                     allowance,
                 }
             }
-            News::Status(message) => status::Input::Message { link, message },
-            News::Suspected(suspected) => status::Input::Silence { link, suspected },
-            News::Ended(end) => status::Input::Ended { link, end },
-            News::Work(_) => unreachable!("work on the Status port"),
+            SocketEvent::Status(message) => status::Input::Message { link, message },
+            SocketEvent::Suspected(suspected) => status::Input::Silence { link, suspected },
+            SocketEvent::Ended(end) => status::Input::Ended { link, end },
+            SocketEvent::Work(_) => unreachable!("work on the Status port"),
         };
         self.status(room, input);
     }
@@ -369,7 +369,9 @@ impl Daemon {
                     );
                     self.links.insert(LinkId::Dialled(number), socket);
                 }
-                Send { link, message } => room.send(self.links[&link], News::Status(message)),
+                Send { link, message } => {
+                    room.send(self.links[&link], SocketEvent::Status(message))
+                }
                 Close { link, reason } => room.close(self.links[&link], reason),
                 Trust(TrustInput::Statement { from, bytes }) => {
                     match room
@@ -404,7 +406,7 @@ impl Daemon {
                             continue;
                         };
                         let message = StatusMessage::Statement(held.bytes().to_vec().into());
-                        room.send(self.links[&link], News::Status(message));
+                        room.send(self.links[&link], SocketEvent::Status(message));
                     }
                 }
                 Trust(TrustInput::LinkUp(key)) => room.post(Step::Trust(trust::Input::LinkUp(key))),

@@ -16,7 +16,7 @@ use flotilla_net::trust::TrustedKeys;
 
 use super::plan::{MILLI, Micros, SECOND, Site, address, key, machine_at, one_in};
 use super::room::{Pid, Room, Timer, WORLD, effects};
-use super::step::{Frame, News, Socket, Step};
+use super::step::{Frame, Socket, SocketEvent, Step};
 
 static STATUS_TIMING: LazyLock<Timing> = LazyLock::new(|| Settings::default().timing);
 
@@ -230,7 +230,7 @@ impl Room {
         self.at(time, pid, Step::Frame(to, frame));
     }
 
-    pub fn send(&mut self, socket: Socket, message: News) {
+    pub fn send(&mut self, socket: Socket, message: SocketEvent) {
         if self.endpoint(socket).core.is_up() {
             self.transmit(socket ^ 1, Frame::Message(message));
             self.link(socket, Input::Sent);
@@ -253,7 +253,7 @@ impl Room {
                 let secured = admission.allowance(key(*remote)).map(Input::Secured);
                 self.link(
                     socket,
-                    secured.unwrap_or(Input::Unsecured(End::Insecure(TlsFailure::Other(
+                    secured.unwrap_or(Input::Unsecured(End::TlsFailed(TlsFailure::Other(
                         "unknown key".into(),
                     )))),
                 );
@@ -300,15 +300,15 @@ impl Room {
                     hello, allowance, ..
                 } => {
                     self.endpoint(socket).allowance = Some(allowance);
-                    self.post(Step::Link(socket, News::Up(hello, allowance)));
+                    self.post(Step::Link(socket, SocketEvent::Up(hello, allowance)));
                 }
                 Effect::Deliver => {}
-                Effect::Suspected => self.post(Step::Link(socket, News::Suspected(true))),
-                Effect::Recovered => self.post(Step::Link(socket, News::Suspected(false))),
+                Effect::Suspected => self.post(Step::Link(socket, SocketEvent::Suspected(true))),
+                Effect::Recovered => self.post(Step::Link(socket, SocketEvent::Suspected(false))),
                 Effect::Ended(end) => {
                     self.transmit(other, reset());
                     if socket < other || self.endpoint(socket).allowance.is_some() {
-                        self.post(Step::Link(socket, News::Ended(end)));
+                        self.post(Step::Link(socket, SocketEvent::Ended(end)));
                     }
                 }
             }

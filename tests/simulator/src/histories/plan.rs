@@ -8,7 +8,7 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use fastrand::Rng;
 use flotilla_messages::{CaseId, Entry, Fingerprint, Outcome, TestCase, TestGroup};
-use flotilla_scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmResults;
 
 /// True time in microseconds. The clock of each machine differs from it.
 pub type Micros = u64;
@@ -182,7 +182,7 @@ pub struct RunPlan {
     /// Whether those machines come as workers instead, each at its own time, and from behind any
     /// NAT.
     pub listens: bool,
-    pub confirm: ConfirmFailures,
+    pub confirm: ConfirmResults,
     pub reruns: u32,
     pub flaky_fails: bool,
     pub failure_limit: Option<NonZeroU64>,
@@ -368,9 +368,9 @@ impl Plan {
             confirm: pick(
                 dice,
                 &[
-                    ConfirmFailures::Auto,
-                    ConfirmFailures::All,
-                    ConfirmFailures::Off,
+                    ConfirmResults::Auto,
+                    ConfirmResults::All,
+                    ConfirmResults::Off,
                 ],
             ),
             reruns: pick(dice, &[0, 0, 1, 2]),

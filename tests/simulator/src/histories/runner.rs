@@ -27,7 +27,7 @@ use super::network::{exporter, reset};
 use super::plan::{KEYS, MILLI, SECOND, address, key, machine_at, pick};
 use super::pool::Pool;
 use super::room::{Pid, Room, effects};
-use super::step::{News, Socket, Step};
+use super::step::{Socket, SocketEvent, Step};
 
 const LOCAL: ExecutorId = ExecutorId(0);
 /// `--infra-wait`: longer than all faults of the liveness mode together.
@@ -371,8 +371,8 @@ impl Runner {
                 Unresponsive { key, .. } => {
                     self.tell_daemon(room, Step::Status(status::Input::Unresponsive(key)));
                 }
-                Part { peer, part } => room.post(Step::Aggregator(AggregatorMsg::Event(
-                    EventKind::Peer(PeerUpdate { peer, part }),
+                Role { peer, role } => room.post(Step::Aggregator(AggregatorMsg::Event(
+                    EventKind::Peer(PeerUpdate { peer, role }),
                 ))),
                 Notice(text) => room.post(Step::Aggregator(AggregatorMsg::notice(text))),
                 Candidates(candidates) => {
@@ -415,16 +415,16 @@ impl Runner {
         );
     }
 
-    fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
+    fn link(&mut self, room: &mut Room, socket: Socket, news: SocketEvent) {
         let LinkId::Dialled(number) = room.endpoint(socket).id else {
             unreachable!("a runner has no port")
         };
         let input = match news {
-            News::Up(..) => proxy::Input::Up,
-            News::Work(message) => proxy::Input::Received(message),
-            News::Suspected(suspected) => proxy::Input::Suspected(suspected),
-            News::Ended(end) => proxy::Input::Ended(end),
-            News::Status(_) => unreachable!("a status on the Work port"),
+            SocketEvent::Up(..) => proxy::Input::Up,
+            SocketEvent::Work(message) => proxy::Input::Received(message),
+            SocketEvent::Suspected(suspected) => proxy::Input::Suspected(suspected),
+            SocketEvent::Ended(end) => proxy::Input::Ended(end),
+            SocketEvent::Status(_) => unreachable!("a status on the Work port"),
         };
         self.proxy(room, ExecutorId(number as u32), input);
     }
@@ -446,17 +446,19 @@ impl Proxy {
         let tell = |room: &mut Room, input| room.post(Step::Peers(input));
         if let proxy::Input::Up = input {
             self.key = Some(key(machine));
-            if self.target.reach.joins() {
+            if self.target.reach.is_listen_worker() {
                 tell(room, peers::Input::Connected(peer));
             }
         }
         for effect in effects(|out| self.core.handle(input, out)) {
             match effect {
-                Effect::SendPacket => room.send(socket, News::Work(packet(room, socket, machine))),
+                Effect::SendPacket => {
+                    room.send(socket, SocketEvent::Work(packet(room, socket, machine)))
+                }
                 Effect::SendBlobs(_) | Effect::SendAll => {
                     room.send(
                         socket,
-                        News::Work(WorkMessage::Pack(Pack {
+                        SocketEvent::Work(WorkMessage::Pack(Pack {
                             unpacked: 0,
                             data: Vec::new(),
                         })),
@@ -469,7 +471,7 @@ impl Proxy {
                     let made = leases.iter().map(make).collect();
                     room.post(Step::Proxy(executor, proxy::Input::Made(made)));
                 }
-                Effect::Send(message) => room.send(socket, News::Work(message)),
+                Effect::Send(message) => room.send(socket, SocketEvent::Work(message)),
                 Effect::Join { credit } => {
                     let place = Place::Peer(self.target.name.clone());
                     room.post(Step::Scheduler(scheduler::Input::Joined {
@@ -493,7 +495,7 @@ impl Proxy {
                 Effect::Notice(text) => tell(room, peers::Input::Notice { peer, text }),
                 Effect::Draining => tell(room, peers::Input::Draining(peer)),
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),
-                Effect::News(kind) => report(room, executor, kind),
+                Effect::ToScheduler(kind) => report(room, executor, kind),
                 Effect::Over(end) => {
                     let bye = end.reason.as_deref().unwrap_or_default();
                     let is_fair = !bye.contains("violated") || room.machines[machine].lie.is_some();

@@ -23,12 +23,12 @@ pub type Socket = usize;
 pub enum Frame {
     Handshake,
     Control(link::Input),
-    Message(News),
+    Message(SocketEvent),
 }
 
 /// What a link tells its owner.
 #[derive(Debug)]
-pub enum News {
+pub enum SocketEvent {
     Up(Hello, Allowance),
     Status(StatusMessage),
     Work(WorkMessage),
@@ -48,7 +48,7 @@ pub enum Step {
     // Of any process.
     Frame(Socket, Frame),
     LinkTime(Socket),
-    Link(Socket, News),
+    Link(Socket, SocketEvent),
     /// A test's process ends. Here and below, the socket names a job; the local pool has none.
     TestEnds(Option<Socket>, LeaseId),
     Pool(Option<Socket>, ExecutorEventKind),
@@ -102,7 +102,7 @@ impl Step {
             | Self::Status(status::Input::Order(
                 trust::TrustOrder::Own(_) | trust::TrustOrder::Tell { .. },
             ))
-            | Self::Link(_, News::Status(_))
+            | Self::Link(_, SocketEvent::Status(_))
             | Self::Proxy(_, proxy::Input::Made(_))
             | Self::Aggregator(AggregatorMsg::Event(
                 EventKind::Started { .. } | EventKind::Placed(_),
@@ -120,10 +120,10 @@ impl Step {
                     lasts / MILLI
                 )
             }
-            Self::Link(_, News::Up(..)) => "up".into(),
-            Self::Link(_, News::Ended(end)) => format!("ended: {end}"),
-            Self::Link(_, News::Suspected(suspected)) => format!("suspected: {suspected}"),
-            Self::Link(_, News::Work(message)) => work_message(message),
+            Self::Link(_, SocketEvent::Up(..)) => "up".into(),
+            Self::Link(_, SocketEvent::Ended(end)) => format!("ended: {end}"),
+            Self::Link(_, SocketEvent::Suspected(suspected)) => format!("suspected: {suspected}"),
+            Self::Link(_, SocketEvent::Work(message)) => work_message(message),
             Self::Pool(None, event) => format!("local pool: {}", executor_event(event)?),
             Self::Pool(Some(job), event) => format!("job {job}: {}", executor_event(event)?),
             Self::Registry(registry::Input::Dial { peer, .. }) => {
@@ -221,7 +221,7 @@ fn work_message(message: &WorkMessage) -> String {
         WorkMessage::Assign(leases) => {
             format!("Assign({})", list(leases, |lease| lease.lease.to_string()))
         }
-        WorkMessage::News(news) => format!("News({})", list(news, entry)),
+        WorkMessage::Updates(news) => format!("Updates({})", list(news, entry)),
         other => format!("{other:?}"),
     }
 }

@@ -21,7 +21,7 @@ use super::network::exporter;
 use super::plan::{Lie, MILLI, Micros, key};
 use super::pool::{Execution, NO_SPACE, Pool};
 use super::room::{Room, Timer, effects};
-use super::step::{News, Socket, Step};
+use super::step::{Socket, SocketEvent, Step};
 
 /// The longest time for any work on the disk.
 const DISK: Micros = 100 * MILLI;
@@ -57,8 +57,8 @@ fn lie(room: &Room) -> Option<Lie> {
 /// Sends a message to a client, or what a liar makes of it.
 fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
     match (lie(room), &mut message) {
-        (Some(Lie::Hoards), WorkMessage::News(_)) => return,
-        (Some(Lie::Reports(outcome)), WorkMessage::News(all)) => {
+        (Some(Lie::Hoards), WorkMessage::Updates(_)) => return,
+        (Some(Lie::Reports(outcome)), WorkMessage::Updates(all)) => {
             for news in all {
                 if let LeaseUpdate::Finished {
                     ending: RemoteEnding::Judged(run),
@@ -70,15 +70,15 @@ fn say(room: &mut Room, socket: Socket, mut message: WorkMessage) {
             }
         }
         (Some(Lie::Babbles), WorkMessage::Ready { credit }) => *credit = u32::MAX,
-        (Some(Lie::Babbles), WorkMessage::News(all)) => {
-            room.send(socket, News::Work(WorkMessage::News(all.clone())));
+        (Some(Lie::Babbles), WorkMessage::Updates(all)) => {
+            room.send(socket, SocketEvent::Work(WorkMessage::Updates(all.clone())));
             for LeaseUpdate::Started { lease, .. } | LeaseUpdate::Finished { lease, .. } in all {
                 *lease += room.dice.u64(..2) << 32;
             }
         }
         _ => {}
     }
-    room.send(socket, News::Work(message));
+    room.send(socket, SocketEvent::Work(message));
 }
 
 impl WorkPort {
@@ -139,12 +139,12 @@ impl WorkPort {
         }
     }
 
-    fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
+    fn link(&mut self, room: &mut Room, socket: Socket, news: SocketEvent) {
         let link = room.endpoint(socket).id;
         let key = key(room.endpoint(socket).remote);
         match (news, self.jobs.contains_key(&socket)) {
-            (News::Up(..), _) => self.queue(room, queue::Input::Arrived { link, key }),
-            (News::Work(message), false) => {
+            (SocketEvent::Up(..), _) => self.queue(room, queue::Input::Arrived { link, key }),
+            (SocketEvent::Work(message), false) => {
                 let reason = queue::out_of_turn(&message);
                 self.queue(room, queue::Input::Left(link));
                 say(
@@ -156,15 +156,16 @@ impl WorkPort {
                 );
                 room.close(socket, reason.into());
             }
-            (News::Ended(_), false) => self.queue(room, queue::Input::Left(link)),
-            (News::Work(WorkMessage::Withdraw(_)), true) if lie(room) == Some(Lie::Babbles) => {}
-            (News::Work(message), true) => {
+            (SocketEvent::Ended(_), false) => self.queue(room, queue::Input::Left(link)),
+            (SocketEvent::Work(WorkMessage::Withdraw(_)), true)
+                if lie(room) == Some(Lie::Babbles) => {}
+            (SocketEvent::Work(message), true) => {
                 self.session(room, socket, Input::ClientMessage(message));
             }
-            (News::Ended(end), true) => {
+            (SocketEvent::Ended(end), true) => {
                 self.session(room, socket, Input::LinkEnded(end.to_string()));
             }
-            (News::Suspected(_) | News::Status(_), _) => {}
+            (SocketEvent::Suspected(_) | SocketEvent::Status(_), _) => {}
         }
     }
 
@@ -185,7 +186,7 @@ impl WorkPort {
                 Begin(link) => self.begin(room, socket(link)),
 
                 Close { link, reason } => room.close(socket(link), reason),
-                Others(others) => self.tell_sessions(room, || Input::Others(others)),
+                OthersWaiting(others) => self.tell_sessions(room, || Input::OthersWaiting(others)),
                 Drain(on) => self.tell_sessions(room, || Input::Drain(on)),
                 RefuseSession(link) => {
                     room.post(Step::Session(
@@ -193,7 +194,7 @@ impl WorkPort {
                         Input::Refuse(CloseReason::Distrusted(String::new())),
                     ));
                 }
-                StopSession(reason) => self.tell_sessions(room, || Input::Stop(reason.clone())),
+                StopSessions(reason) => self.tell_sessions(room, || Input::Stop(reason.clone())),
                 Drained => room.post(Step::Shutdown),
                 Load(load) => {
                     let load = self::Load {

@@ -193,7 +193,7 @@ impl Node {
             Effect::Announced { issuer, serial } => {
                 Input::Trust(trust::Input::Announced { issuer, serial })
             }
-            Effect::Confirm(peers) => Input::Registry(registry::Input::Unconfirmed(
+            Effect::FindUnconfirmed(peers) => Input::Registry(registry::Input::Unconfirmed(
                 self.trust.unconfirmed(unix, &peers),
             )),
             Effect::Announce(_) => Input::Membership(membership::Input::OwnChanged),

@@ -140,7 +140,7 @@ impl SlurmJob {
         let (mut reaper, mut watch) = process::start(program, argv).await?;
         match find_line(&mut reaper, &["flotilla-job"]).await {
             Ok((_, id)) => Ok(Self { id, dir, reaper }),
-            Err(stdout) => Err(LaunchError::Failed(watch.failure(&stdout).await)),
+            Err(stdout) => Err(LaunchError::Failed(watch.explain_exit(&stdout).await)),
         }
     }
 
@@ -224,7 +224,10 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
         .symlink_metadata()
         .is_ok_and(|found| other_owner(&found).is_none());
     let content = || flotilla_os::open(&path).and_then(|mut file| digest_of(&mut file));
-    if is_ours && content().is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
+    if is_ours
+        && content().is_ok_and(|digest| binary.has_digest(digest))
+        && which::which(&path).is_ok()
+    {
         if let Err(error) =
             flotilla_os::open(&path).and_then(|file| file.set_modified(SystemTime::now()))
         {

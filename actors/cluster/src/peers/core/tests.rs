@@ -32,9 +32,9 @@ impl World {
         };
         let bob = target("bob", 1, key);
         let effects = world.handle(Input::Begin(vec![bob.clone()]));
-        let asked = Effect::Part {
+        let asked = Effect::Role {
             peer: "bob".into(),
-            part: PeerRole::Asked,
+            role: PeerRole::Asked,
         };
         assert_eq!(
             effects[..2],
@@ -324,12 +324,12 @@ fn changes_of_a_peer_are_reported() {
         notices(&effects),
         ["bob is no longer used: reset; then reset"]
     );
-    let part = PeerRole::Out {
+    let role = PeerRole::Out {
         reason: "reset; then reset".into(),
     };
-    assert!(effects.contains(&Effect::Part {
+    assert!(effects.contains(&Effect::Role {
         peer: "bob".into(),
-        part
+        role
     }));
 }
 
@@ -435,8 +435,8 @@ fn a_key_that_lost_its_trust_is_not_dialled_again() {
     assert!(matches!(
         world.handle(distrusted())[..],
         [
-            Effect::Part {
-                part: PeerRole::Idle { .. },
+            Effect::Role {
+                role: PeerRole::Idle { .. },
                 ..
             },
             Effect::NoneLeft { .. }
@@ -656,7 +656,7 @@ impl Model {
                                     .count()
                     );
                 }
-                Effect::Unresponsive { .. } | Effect::Part { .. } | Effect::Notice(_) => {}
+                Effect::Unresponsive { .. } | Effect::Role { .. } | Effect::Notice(_) => {}
             }
         }
     }

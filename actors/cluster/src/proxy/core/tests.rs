@@ -108,7 +108,7 @@ impl Bench {
 
     fn answers(&self) -> Vec<(u64, &LeaseResult)> {
         let answer = |effect| match effect {
-            &Effect::News(ExecutorEventKind::Finished { lease, ref ending }) => {
+            &Effect::ToScheduler(ExecutorEventKind::Finished { lease, ref ending }) => {
                 Some((lease.0, ending))
             }
             _ => None,
@@ -210,7 +210,7 @@ fn a_peer_that_drains_is_not_blamed_for_the_tests_that_it_returns() {
         "it is said once"
     );
     bench.say(WorkMessage::Ready { credit: 0 });
-    bench.say(WorkMessage::News(vec![finished(
+    bench.say(WorkMessage::Updates(vec![finished(
         1,
         RemoteEnding::Withdrawn,
     )]));
@@ -243,7 +243,7 @@ fn the_packet_is_sent_when_it_is_our_turn_and_once() {
     let news = bench.say(WorkMessage::Ready { credit: 1 });
     assert!(matches!(
         news,
-        [Effect::News(ExecutorEventKind::Ready { credit: 1 })]
+        [Effect::ToScheduler(ExecutorEventKind::Ready { credit: 1 })]
     ));
 }
 
@@ -282,7 +282,7 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
         difference,
         warm_attempt: None,
     });
-    bench.say(WorkMessage::News(vec![finished(1, judged)]));
+    bench.say(WorkMessage::Updates(vec![finished(1, judged)]));
     let [(1, LeaseResult::Judged(judged))] = bench.answers()[..] else {
         panic!("{:?}", bench.answers())
     };
@@ -306,7 +306,7 @@ fn a_second_result_and_a_result_for_nothing_are_not_counted() {
     bench.take(Input::Made(vec![made(1)]));
     // The case of the second lease is not made yet.
     for id in [1, 1, 2, 3] {
-        bench.say(WorkMessage::News(vec![finished(id, failed())]));
+        bench.say(WorkMessage::Updates(vec![finished(id, failed())]));
     }
     let [(1, LeaseResult::Failed(failure))] = bench.answers()[..] else {
         panic!("{:?}", bench.answers())
@@ -317,7 +317,7 @@ fn a_second_result_and_a_result_for_nothing_are_not_counted() {
     );
     assert!(!bench.core.is_over());
     for _ in 0..20 {
-        bench.say(WorkMessage::News(vec![finished(7, failed()); 64]));
+        bench.say(WorkMessage::Updates(vec![finished(7, failed()); 64]));
     }
     assert!(
         bench
@@ -342,7 +342,7 @@ fn a_test_that_a_peer_cannot_run_or_returns_has_no_verdict() {
         (3, RemoteEnding::Withdrawn),
         (4, executor_error()),
     ] {
-        bench.say(WorkMessage::News(vec![finished(id, ending)]));
+        bench.say(WorkMessage::Updates(vec![finished(id, ending)]));
     }
     let executor_error = |reason: &str| LeaseResult::ExecutorError {
         reason: reason.into(),
@@ -450,11 +450,11 @@ fn only_a_peer_that_went_without_a_word_is_worth_another_dial() {
 fn neither_bye_nor_silence_is_a_death() {
     let death = |input| match Bench::serving().take(input) {
         [
-            Effect::News(ExecutorEventKind::Died { death, .. }),
+            Effect::ToScheduler(ExecutorEventKind::Died { death, .. }),
             Effect::Over(ProxyEnd { again: true, .. }),
         ] => Some(*death),
         [
-            Effect::News(ExecutorEventKind::Lost { .. }),
+            Effect::ToScheduler(ExecutorEventKind::Lost { .. }),
             Effect::Over(ProxyEnd { again: true, .. }),
         ] => None,
         other => panic!("{other:?}"),
@@ -536,7 +536,7 @@ fn only_results_keep_a_peer_that_has_tests() {
             if withdrawn {
                 bench.take(Input::Withdraw(vec![LeaseId(second)]));
             }
-            bench.say(WorkMessage::News(vec![finished(second, failed())]));
+            bench.say(WorkMessage::Updates(vec![finished(second, failed())]));
             bench.give(second + 1);
         });
         assert_eq!(lasts, expected);
@@ -570,7 +570,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         (0..30_u64, ending()).prop_map(|(lease, ending)| finished(lease, ending)),
     ];
     let said = prop_oneof![
-        30 => prop::collection::vec(news, 0..6).prop_map(WorkMessage::News),
+        30 => prop::collection::vec(news, 0..6).prop_map(WorkMessage::Updates),
         5 => (0..3_u16).prop_map(|ahead| WorkMessage::Queue { ahead }),
         10 => (0..9_u32).prop_map(|credit| WorkMessage::Ready { credit }),
         2 => Just(WorkMessage::Want(vec![Digest::from_content(b"")])),
@@ -630,7 +630,7 @@ proptest! {
                 match effect {
                     Effect::Make(leases) => making.extend(leases.iter().map(|lease| lease.id.0)),
                     Effect::Join { .. } => joined = true,
-                    Effect::News(what) => {
+                    Effect::ToScheduler(what) => {
                         prop_assert!(joined && !lost, "news of one the scheduler does not know: {what:?}");
                         lost = matches!(what, ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. });
                     }

@@ -436,7 +436,7 @@ fn a_busy_port_is_dialled_again_soon() {
     one.dial();
     let busy = End::RefusedByPeer {
         reason: "full".into(),
-        their_version: Hello::for_this_build(1).versions,
+        versions: Hello::for_this_build(1).versions,
     };
     assert_eq!(
         one.ended(FIRST, busy)[0],

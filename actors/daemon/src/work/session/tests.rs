@@ -123,7 +123,7 @@ fn run(effects: &[Effect]) -> Vec<u64> {
 
 fn news(effects: &[Effect]) -> Vec<LeaseUpdate> {
     let news = effects.iter().filter_map(|effect| match effect {
-        Effect::Send(WorkMessage::News(news)) => Some(news.clone()),
+        Effect::Send(WorkMessage::Updates(news)) => Some(news.clone()),
         _ => None,
     });
     news.flatten().collect()
@@ -340,7 +340,7 @@ fn unexpected_messages_are_refused_with_a_reason() {
             WorkMessage::Queue { ahead: 0 },
             WorkMessage::Want(Vec::new()),
             WorkMessage::Ready { credit: 1 },
-            WorkMessage::News(Vec::new()),
+            WorkMessage::Updates(Vec::new()),
             WorkMessage::Refused { reason: "".into() },
             WorkMessage::Withdraw(vec![1; MAX_LEASES + 1]),
         ];
@@ -526,7 +526,7 @@ fn an_idle_client_times_out() {
     assert!(refused(&bench.pass(timeouts.pack)).contains("blobs"));
     let mut bench = Bench::working();
     assert_eq!(bench.pass(10 * timeouts.idle), [], "nobody else waits");
-    bench.input(Input::Others(true));
+    bench.input(Input::OthersWaiting(true));
     bench.input(assign([1]));
     assert_eq!(bench.pass(10 * timeouts.idle), [], "it has a lease");
     bench.input(passed(1));
@@ -588,7 +588,7 @@ fn draining_returns_what_has_not_started_and_ends_after_the_last_result() {
     assert!(matches!(
         &effects[..],
         [
-            Effect::Send(WorkMessage::News(_)),
+            Effect::Send(WorkMessage::Updates(_)),
             Effect::Close(_),
             Effect::Over(_)
         ]
@@ -691,7 +691,7 @@ impl Witness {
                 Effect::Withdraw(leases) => {
                     prop_assert!(leases.iter().all(|lease| self.out.contains(lease)));
                 }
-                Effect::Send(WorkMessage::News(news)) => {
+                Effect::Send(WorkMessage::Updates(news)) => {
                     prop_assert!((1..=MAX_UPDATES_PER_BATCH).contains(&news.len()));
                     for news in news {
                         match news {
@@ -781,7 +781,7 @@ proptest! {
                     None => continue,
                 },
                 Step::Claimed(claimed) => bench.claim(claimed),
-                Step::Others(others) => bench.input(Input::Others(others)),
+                Step::Others(others) => bench.input(Input::OthersWaiting(others)),
                 Step::Drain(on) => bench.input(Input::Drain(on)),
                 Step::Reclaimed(at) => match running.get(at).filter(|lease| !witness.pool[lease]) {
                     Some(lease) => {

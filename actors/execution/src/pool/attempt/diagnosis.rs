@@ -67,7 +67,7 @@ impl<'a> Attempt<'a> {
     /// a test.
     pub(super) fn try_baseline(&mut self, case: &TestCase) {
         let setup = self.setup();
-        let budget = &self.control.baseline_checks;
+        let budget = &self.control.baseline_budget;
         if let Some(baseline) = &setup.exec.baseline
             && let Some(baseline_check) =
                 baseline::try_on(baseline, budget, setup.launcher.root(), case, self)
@@ -100,7 +100,7 @@ impl<'a> Attempt<'a> {
             && !can_be_tolerated
             && flotilla_judge::is_unintended_signal(&case.judge, judgement.outcome)
             && can_debug(case, output)
-            && self.control.stacks.claim()
+            && self.control.stack_budget.claim()
         {
             stacks = self.debug_crash(case, output);
         }

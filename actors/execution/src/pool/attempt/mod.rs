@@ -71,7 +71,7 @@ impl<'a> Attempt<'a> {
         if let Some(command) = &case.setup {
             match self
                 .control
-                .setups
+                .setup_commands
                 .result(command, || self.run_setup(command))
             {
                 Some(Ok(())) => {}

@@ -50,7 +50,7 @@ impl<'a> Attempt<'a> {
     /// Returns the stack collector for a process.
     pub(super) fn collector<'l>(&self, process: &'l TestLaunch<'a>) -> StackCollector<'l> {
         StackCollector {
-            budget: &self.control.stacks,
+            budget: &self.control.stack_budget,
             launcher: &self.setup().launcher,
             launch: process.launch(),
             switch: self.switch,
@@ -94,7 +94,7 @@ impl<'a> Attempt<'a> {
                 };
                 until_judged(setup, regexes, case, expected, limits, once)
             };
-            let servers = &self.control.servers;
+            let servers = &self.control.fork_servers;
             let fits = |server: &SlotProcess| server.process.fits(server_launch, FORKS_PER_SERVER);
             let existing = servers.take(slot).filter(fits);
             let forked = servers.with(slot, existing, &setup.launcher, server_launch, in_forks);

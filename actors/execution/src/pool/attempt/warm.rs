@@ -160,8 +160,8 @@ impl Attempt<'_> {
     /// which to report a crash on exit.
     pub(super) fn attach_warm_warning(&mut self, judged: &mut Judged) {
         let control = self.control;
-        if control.engines.has_idle() && !control.await_lease(NEXT_LEASE_TIMEOUT) {
-            while let Some(engine) = control.engines.take_idle() {
+        if control.warm_engines.has_idle() && !control.await_lease(NEXT_LEASE_TIMEOUT) {
+            while let Some(engine) = control.warm_engines.take_idle() {
                 self.retire(engine, &judged.case);
             }
         }
@@ -176,7 +176,7 @@ impl Attempt<'_> {
         let may_kill_engine =
             expectation.allows(Outcome::Crash) || expectation.allows(Outcome::Timeout);
         let is_viewed = self.setup().viewer.is_some();
-        if may_kill_engine || is_viewed || !self.control.engines.is_enabled() {
+        if may_kill_engine || is_viewed || !self.control.warm_engines.is_enabled() {
             return None;
         }
         case.warm.as_deref()
@@ -196,7 +196,7 @@ impl Attempt<'_> {
         }
         if outcome == Outcome::Crash {
             let mut tests = String::new();
-            if let Some(engine) = self.control.engines.take(self.scratch_dir.slot()) {
+            if let Some(engine) = self.control.warm_engines.take(self.scratch_dir.slot()) {
                 tests = describe_tests(&engine.tests);
                 self.retire(engine, case);
             }
@@ -208,7 +208,7 @@ impl Attempt<'_> {
         // After a failure with exit code 0, the rest of the test may still run in the engine and be
         // mistaken for the end of the next test, so retire the engine.
         if run.output.exit.success()
-            && let Some(engine) = self.control.engines.take(self.scratch_dir.slot())
+            && let Some(engine) = self.control.warm_engines.take(self.scratch_dir.slot())
         {
             self.retire(engine, case);
         }
@@ -233,7 +233,7 @@ impl Attempt<'_> {
             ..LIMITS
         };
         let slot = self.scratch_dir.slot();
-        let engines = &self.control.engines;
+        let engines = &self.control.warm_engines;
         let mut existing = engines.take(slot);
         if let Some(spent) =
             existing.take_if(|engine| !engine.process.fits(launch, warm.tests.get()))
@@ -370,6 +370,6 @@ impl Attempt<'_> {
     /// failure is attributable to its test.
     fn distrust_engines(&mut self, why: String) {
         *self.warm_warning = Some(self.for_client(why));
-        self.control.engines.end();
+        self.control.warm_engines.end();
     }
 }

@@ -95,7 +95,7 @@ async fn plaintext_is_refused() {
     let mut stream = connect(&listening).await;
     stream.write_all(&hello()).await.unwrap();
     until_closed(&mut stream).await;
-    assert!(matches!(refusal(&listening, 2).await, End::Insecure(_)));
+    assert!(matches!(refusal(&listening, 2).await, End::TlsFailed(_)));
     still_serves(&mut a, &mut b, &listening).await;
 }
 
@@ -146,7 +146,7 @@ async fn a_client_without_a_key_is_refused() {
     {
         until_closed(&mut stream).await;
     }
-    assert!(matches!(refusal(&listening, 1).await, End::Insecure(_)));
+    assert!(matches!(refusal(&listening, 1).await, End::TlsFailed(_)));
     still_serves(&mut a, &mut b, &listening).await;
 }
 
@@ -277,9 +277,12 @@ async fn the_first_bytes_of_a_handshake_do_not_hold_a_place_for_long() {
     };
     tokio::select! {
         () = drip => {}
-        end = refusal(&listening, 1) => assert_eq!(end, End::Late(Stage::Handshake)),
+        end = refusal(&listening, 1) => assert_eq!(end, End::TimedOut(Stage::Handshake)),
     }
-    assert_eq!(refusal(&listening, 1).await, End::Late(Stage::Handshake));
+    assert_eq!(
+        refusal(&listening, 1).await,
+        End::TimedOut(Stage::Handshake)
+    );
     still_serves(&mut a, &mut b, &listening).await;
 }
 
@@ -300,7 +303,7 @@ async fn a_hello_that_drips_in_is_late() {
             }
         }
     });
-    assert_eq!(refusal(&listening, 1).await, End::Late(Stage::Hello));
+    assert_eq!(refusal(&listening, 1).await, End::TimedOut(Stage::Hello));
     until_closed(&mut reader).await;
     drip.abort();
     still_serves(&mut a, &mut b, &listening).await;
@@ -327,7 +330,10 @@ async fn half_open_connections_are_few_and_give_way() {
     })
     .await;
     assert!((1..=8).contains(&most), "{most} at a time");
-    assert_eq!(refusal(&listening, 40).await, End::Late(Stage::Handshake));
+    assert_eq!(
+        refusal(&listening, 40).await,
+        End::TimedOut(Stage::Handshake)
+    );
     for stream in &mut crowd {
         assert_eq!(stream.read(&mut [0; 16]).await.unwrap_or(0), 0, "closed");
     }
@@ -546,11 +552,11 @@ async fn a_client_with_a_key_that_is_not_ed25519_is_refused() {
             number += 1;
             dial_showing(shows(&[&key], &a, scheme), &a, &listening).await;
             let end = refusal(&listening, number).await;
-            assert!(matches!(end, End::Insecure(_)), "{key:?}: {end}");
+            assert!(matches!(end, End::TlsFailed(_)), "{key:?}: {end}");
             if key == P256 {
                 assert_eq!(
                     end,
-                    End::Insecure(TlsFailure::Other(
+                    End::TlsFailed(TlsFailure::Other(
                         "the peer's key is not an Ed25519 key".into()
                     ))
                 );
@@ -574,11 +580,11 @@ async fn nothing_is_sent_to_a_server_whose_key_is_not_ed25519() {
                 serve(server_showing(shows(&[&key], &b, scheme), &b)).await,
             );
             let end = a.end().await;
-            assert!(matches!(end, End::Insecure(_)), "{key:?}: {end}");
+            assert!(matches!(end, End::TlsFailed(_)), "{key:?}: {end}");
             if key == P256 {
                 assert_eq!(
                     end,
-                    End::Insecure(TlsFailure::Other(
+                    End::TlsFailed(TlsFailure::Other(
                         "the peer's key is not an Ed25519 key".into()
                     ))
                 );
@@ -604,7 +610,7 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
         )
         .await;
         let end = refusal(&listening, number).await;
-        assert!(matches!(end, End::Insecure(_)), "{end}");
+        assert!(matches!(end, End::TlsFailed(_)), "{end}");
         assert_eq!(
             listening.refusals().pop().unwrap().peer,
             None,
@@ -630,7 +636,7 @@ async fn presenting_a_trusted_key_without_holding_it_is_refused() {
             a.owner.clone(),
         );
         let end = a.end().await;
-        assert!(matches!(end, End::Insecure(_)), "{end}");
+        assert!(matches!(end, End::TlsFailed(_)), "{end}");
     }
 }
 
@@ -654,7 +660,7 @@ async fn nothing_is_sent_to_an_ordinary_tls_server() {
         ))));
     dial(&a, serve(config).await);
     let end = a.end().await;
-    assert!(matches!(end, End::Insecure(_)), "{end}");
+    assert!(matches!(end, End::TlsFailed(_)), "{end}");
 }
 
 /// Creates a certificate and its key, `cert.pem` and `key.pem`.

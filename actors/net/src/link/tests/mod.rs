@@ -31,21 +31,21 @@ use crate::trust::TrustedKeys;
 
 mod hostile;
 
-pub type News = LinkUpdate<String>;
+pub type Update = LinkUpdate<String>;
 
 /// Maximum time of any wait before a test fails.
 const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-struct Owner(UnboundedSender<News>);
+struct Owner(UnboundedSender<Update>);
 
 impl Actor for Owner {
     type Context = Context<Self>;
 }
 
-impl Handler<News> for Owner {
+impl Handler<Update> for Owner {
     type Result = ();
 
-    fn handle(&mut self, news: News, _: &mut Self::Context) {
+    fn handle(&mut self, news: Update, _: &mut Self::Context) {
         let _ = self.0.send(news);
     }
 }
@@ -57,8 +57,8 @@ pub struct Peer {
     pub trusted: TrustedKeys,
     pub settings: Settings,
     pub quotas: Quotas,
-    pub owner: Recipient<News>,
-    news: UnboundedReceiver<News>,
+    pub owner: Recipient<Update>,
+    news: UnboundedReceiver<Update>,
 }
 
 impl Peer {
@@ -314,7 +314,7 @@ async fn a_peer_of_another_version_reads_the_refusal_after_the_hello() {
     let Greeting::Refused(refused) = read(&mut stream).await else {
         panic!("no refusal")
     };
-    assert_eq!(refused.their_version, b.settings.hello.versions);
+    assert_eq!(refused.versions, b.settings.hello.versions);
     assert_eq!(
         refused.reason,
         format!("no common protocol version: 13 to 15 here, {SUPPORTED_VERSIONS} there")
@@ -457,10 +457,10 @@ async fn a_peer_that_does_not_read_is_closed_and_memory_stays_bounded() {
         }
         assert!(said < 1000, "it takes any amount");
     };
-    assert!(matches!(error, SendMessageError::Crowded));
+    assert!(matches!(error, SendMessageError::SendQueueFull));
     assert!(said > 20, "{said}");
     assert!(
-        matches!(a.end().await, End::Crowded(waiting) if (100_000..110_000).contains(&waiting))
+        matches!(a.end().await, End::SendQueueFull(waiting) if (100_000..110_000).contains(&waiting))
     );
     until_closed(&mut peer).await;
 }
@@ -472,10 +472,10 @@ impl Actor for Stuck {
     type Context = Context<Self>;
 }
 
-impl Handler<News> for Stuck {
+impl Handler<Update> for Stuck {
     type Result = ResponseFuture<()>;
 
-    fn handle(&mut self, news: News, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, news: Update, _: &mut Self::Context) -> Self::Result {
         match news.what {
             LinkEvent::Message(_) => Box::pin(std::future::pending()),
             _ => Box::pin(async {}),
@@ -487,7 +487,7 @@ impl Handler<News> for Stuck {
 async fn a_link_is_read_no_faster_than_its_owner_goes() {
     tokio::time::pause();
     let (mut a, b) = Peer::pair();
-    let owner: Recipient<News> = Stuck.start().recipient();
+    let owner: Recipient<Update> = Stuck.start().recipient();
     a.owner = owner;
     let (mut peer, stream) = duplex(4096);
     a.link_over(stream, &b);
@@ -629,10 +629,10 @@ async fn an_untrusted_client_is_refused_with_a_reason() {
     b.trusted.remove(a.fingerprint);
     let listening = b.listen().await;
     a.dial(&listening);
-    assert_eq!(a.end().await, End::Insecure(TlsFailure::OurKeyUnknown));
+    assert_eq!(a.end().await, End::TlsFailed(TlsFailure::OurKeyUnknown));
     assert_eq!(
         refusal(&listening, 1).await,
-        End::Insecure(TlsFailure::TheirKeyUnknown)
+        End::TlsFailed(TlsFailure::TheirKeyUnknown)
     );
     assert!(b.has_heard_nothing());
 }
@@ -643,10 +643,10 @@ async fn nothing_is_sent_to_an_untrusted_server() {
     a.trusted.remove(b.fingerprint);
     let listening = b.listen().await;
     a.dial(&listening);
-    assert_eq!(a.end().await, End::Insecure(TlsFailure::TheirKeyUnknown));
+    assert_eq!(a.end().await, End::TlsFailed(TlsFailure::TheirKeyUnknown));
     assert_eq!(
         refusal(&listening, 1).await,
-        End::Insecure(TlsFailure::OurKeyUnknown)
+        End::TlsFailed(TlsFailure::OurKeyUnknown)
     );
     assert!(b.has_heard_nothing());
 }

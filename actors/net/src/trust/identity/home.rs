@@ -5,15 +5,17 @@
 //! | `data/identity.key` | the private key, mode 0600 |
 //! | `data/mypubkey` | the fingerprint of its public key |
 //! | `data/boot` | number of the daemon's last start, see [`Presence::boot`](flotilla_messages::Presence::boot) |
-//! | `data/lock` | an empty file, locked while a process changes the directory |
+//! | `data/lock` | an empty file, locked while a command changes the directory, or a daemon claims it |
 //! | `data/addresses.json` | the [`AddressBook`](super::AddressBook) |
 //! | `data/<fingerprint>.host` | the `HOST[:PORT]` that `peerd pair` was given for this key |
 //! | `data/peerd.pid`, `data/peerd.ports` | the running daemon, and where it listens |
 //! | `data/peerd.sock` | the running daemon's Local port, a unix socket of mode 0600 |
-//! | `data/metrics.token`, `data/logins/` | secrets of the page, mode 0600 |
+//! | `data/metrics.token`, `data/logins/` | access token and logins for the daemon's web page, mode 0600 |
 //! | `trusted/<fingerprint>.pem` | a key approved here, or this machine's own public key, to be given to others |
 //! | `trusted/<fingerprint>.statement` | the latest statement of this key, verified |
 //! | `barred/<fingerprint>` | a key revoked here; its PEM form if the key is known, otherwise empty |
+//! | `blobs/` | the store of blobs |
+//! | `work/` | the workspaces of jobs |
 
 use std::error::Error;
 use std::fmt::Display;
@@ -37,8 +39,9 @@ pub struct Home {
     root: PathBuf,
 }
 
-/// The lock on a home directory, held while modifying it. Two concurrent commands would otherwise
-/// publish two statements with the same serial.
+/// The lock on a home directory, held by a command while it modifies the directory. Two concurrent
+/// commands would otherwise publish two statements with the same serial. A running daemon holds a
+/// [`Claim`](super::Claim) instead.
 #[derive(Debug)]
 pub struct Lock {
     _file: File,
@@ -194,7 +197,7 @@ impl Home {
     ///
     /// # Errors
     /// [`HomeError`] if that fails, or if other users have access to the file.
-    pub fn secret(&self, name: &Path, new: &str) -> Result<String, HomeError> {
+    pub fn read_or_create_secret(&self, name: &Path, new: &str) -> Result<String, HomeError> {
         let path = self.root.join(name);
         if path.symlink_metadata().is_err() {
             files::directory(path.parent().unwrap_or(&self.root), 0o700)?;
@@ -276,7 +279,7 @@ impl Home {
             let path = trusted.join(&name);
             let parts = name
                 .rsplit_once('.')
-                .and_then(|(stem, kind)| Some((exact(stem)?, kind)));
+                .and_then(|(stem, kind)| Some((parse_fingerprint(stem)?, kind)));
             match parts {
                 _ if name.starts_with('.') => {}
                 Some((key, "pem")) if key == identity.fingerprint() => {}
@@ -298,7 +301,7 @@ impl Home {
 
         let barred = self.root.join("barred");
         for name in files::names(&barred)? {
-            match exact(&name) {
+            match parse_fingerprint(&name) {
                 Some(key) => state.barred.push(key),
                 None if name.starts_with('.') => {}
                 None => ignore(&barred.join(&name), &"its name is not a fingerprint"),
@@ -313,8 +316,8 @@ impl Home {
         named_key(&self.barred_file(name), *name).ok()
     }
 
-    /// Applies one change, which is on disk when this returns. The caller must hold the
-    /// [`lock`](Self::lock).
+    /// Applies one change, which is on disk when this returns. The caller must be the only writer:
+    /// the running daemon, or a holder of the [`lock`](Self::lock) while no daemon runs.
     ///
     /// # Errors
     /// [`HomeError`] when the change cannot be written.
@@ -341,7 +344,7 @@ impl Home {
 
 /// Parses a file name as a fingerprint in the form that we write: in lower case, so that each key
 /// has only one file.
-fn exact(name: &str) -> Option<Fingerprint> {
+fn parse_fingerprint(name: &str) -> Option<Fingerprint> {
     name.parse()
         .ok()
         .filter(|key: &Fingerprint| key.to_string() == name)

@@ -124,7 +124,7 @@ impl fmt::Debug for Identity {
 /// Returns a [`HomeError`] if the file cannot be read, is larger than 4 KiB, or contains anything
 /// else. There are specific errors for a private key, and for a file whose name contains a
 /// different key's fingerprint.
-pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
+pub fn read_public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, true)?;
     let found = Fingerprint::from_key(&key);
     // Users check the file's name rather than its content, so the two must match.
@@ -148,8 +148,8 @@ pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     Ok(key)
 }
 
-/// Reads a public key file like [`public_key_file`]; follows a symbolic link only if `follow` is
-/// true. Files that we wrote ourselves are never links.
+/// Reads a public key file like [`read_public_key_file`]; follows a symbolic link only if `follow`
+/// is true. Files that we wrote ourselves are never links.
 fn read_public(path: &Path, follow: bool) -> Result<VerifyingKey, HomeError> {
     let text = files::read(path, follow, MAX_KEY_BYTES)?;
     public_key(&text).map_err(|error| match error {

@@ -63,7 +63,7 @@ pub struct Claim {
     pid_file: PathBuf,
     ports_file: PathBuf,
     socket: PathBuf,
-    stale: Option<u32>,
+    stale_pid: Option<u32>,
 }
 
 impl Home {
@@ -82,7 +82,7 @@ impl Home {
 
     /// Returns the Local endpoint of a daemon with these ports. Prefers the unix socket, whose
     /// quota other users cannot exhaust, and falls back to TCP if there is no socket.
-    pub fn local_port(&self, ports: Option<Ports>) -> Endpoint {
+    pub fn local_endpoint(&self, ports: Option<Ports>) -> Endpoint {
         let socket = self.socket();
         let has_socket = fs::metadata(&socket).is_ok_and(|meta| meta.file_type().is_socket());
         match ports.and_then(|ports| ports.local) {
@@ -126,7 +126,7 @@ impl Home {
                 break file;
             }
         };
-        let stale = read_pid(&file);
+        let stale_pid = read_pid(&file);
         let written = file
             .set_len(0)
             .and_then(|()| file.rewind())
@@ -137,7 +137,7 @@ impl Home {
             pid_file,
             ports_file: self.ports_file(),
             socket: self.socket(),
-            stale,
+            stale_pid,
         };
         files::remove(&claim.ports_file)?;
         Ok(claim)
@@ -210,8 +210,8 @@ impl Home {
 impl Claim {
     /// Returns the pid of an earlier daemon that did not exit cleanly, if its pid file was left
     /// behind.
-    pub fn stale(&self) -> Option<u32> {
-        self.stale
+    pub fn stale_pid(&self) -> Option<u32> {
+        self.stale_pid
     }
 
     /// Writes where the daemon listens.
@@ -281,7 +281,7 @@ mod tests {
         assert_eq!(home.daemon().unwrap(), None);
         assert_eq!(home.ports().unwrap(), None);
         let claim = home.claim().unwrap();
-        assert_eq!(claim.stale(), None);
+        assert_eq!(claim.stale_pid(), None);
         assert_eq!(home.daemon().unwrap(), Some(std::process::id()));
         assert!(matches!(home.claim(), Err(ClaimError::Running(pid)) if pid == std::process::id()));
         assert!(home.held_by(std::process::id()));
@@ -312,7 +312,7 @@ mod tests {
         fs::write(home.ports_file(), "local = \"127.0.0.1:9\"\n").unwrap();
         assert_eq!(home.daemon().unwrap(), None, "nobody has it locked");
         let claim = home.claim().unwrap();
-        assert_eq!(claim.stale(), Some(4711));
+        assert_eq!(claim.stale_pid(), Some(4711));
         assert_eq!(home.ports().unwrap(), None);
         assert_eq!(
             fs::read_to_string(home.pid_file()).unwrap(),

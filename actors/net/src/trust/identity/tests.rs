@@ -65,7 +65,7 @@ fn setup_makes_an_identity_once() {
     let named = fs::read_to_string(home.path().join("data/mypubkey")).unwrap();
     assert_eq!(named.trim_end(), first.fingerprint().to_string());
     assert_eq!(
-        public_key_file(&home.trusted_file(&first.fingerprint())).unwrap(),
+        read_public_key_file(&home.trusted_file(&first.fingerprint())).unwrap(),
         first.public_key()
     );
     let contents = home.contents(&first).unwrap();
@@ -235,7 +235,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
     let dir = tempfile::tempdir().unwrap();
     for (kind, genpkey) in OTHER_KEYS {
         let private = other_key(dir.path(), kind, genpkey);
-        let given = public_key_file(Path::new(&private));
+        let given = read_public_key_file(Path::new(&private));
         assert!(
             matches!(given, Err(HomeError::PrivateKeyGiven(_))),
             "{kind}: {given:?}"
@@ -248,7 +248,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
             "openssl",
             &["pkey", "-in", &private, "-pubout", "-out", &public],
         );
-        let given = public_key_file(Path::new(&public));
+        let given = read_public_key_file(Path::new(&public));
         assert!(
             matches!(
                 given,
@@ -274,7 +274,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
     let request = "req -x509 -newkey ed25519 -nodes -subj /CN=peer -keyout";
     let args: Vec<_> = request.split(' ').chain([key, "-out", cert]).collect();
     output("openssl", &args);
-    let given = public_key_file(Path::new(cert));
+    let given = read_public_key_file(Path::new(cert));
     assert!(
         matches!(
             given,
@@ -342,7 +342,7 @@ fn openssl_reads_our_keys_and_we_read_openssls() {
     set_mode(&theirs, 0o600);
     let identity = Identity::read(&theirs).unwrap();
     assert_eq!(
-        public_key_file(&theirs_public).unwrap(),
+        read_public_key_file(&theirs_public).unwrap(),
         identity.public_key()
     );
 }
@@ -352,15 +352,15 @@ fn only_public_ed25519_keys_are_accepted() {
     let (dir, home) = home();
     home.setup().unwrap();
     assert!(matches!(
-        public_key_file(&home.key_file()),
+        read_public_key_file(&home.key_file()),
         Err(HomeError::PrivateKeyGiven(_))
     ));
     assert!(matches!(
-        public_key_file(dir.path()),
+        read_public_key_file(dir.path()),
         Err(HomeError::NotAFile(_))
     ));
     assert!(matches!(
-        public_key_file(Path::new("/dev/zero")),
+        read_public_key_file(Path::new("/dev/zero")),
         Err(HomeError::NotAFile(_))
     ));
     let file = dir.path().join("key.pem");
@@ -369,13 +369,16 @@ fn only_public_ed25519_keys_are_accepted() {
     for bad in ["", "hello", weak, &x25519] {
         fs::write(&file, bad).unwrap();
         assert!(
-            matches!(public_key_file(&file), Err(HomeError::NoPublicKey { .. })),
+            matches!(
+                read_public_key_file(&file),
+                Err(HomeError::NoPublicKey { .. })
+            ),
             "{bad}"
         );
     }
     fs::write(&file, "x".repeat(5000)).unwrap();
     assert!(matches!(
-        public_key_file(&file),
+        read_public_key_file(&file),
         Err(HomeError::TooLarge { .. })
     ));
 }

@@ -30,7 +30,8 @@ fn the_second_result_of_a_test_is_ignored() {
             times: Times::default(),
         };
         let mut effects = Vec::new();
-        run.core.verdict(0, attempt, Vec::new(), None, &mut effects);
+        run.core
+            .give_verdict(0, attempt, Vec::new(), None, &mut effects);
         effects.len()
     };
     assert_eq!((verdict(), verdict()), (1, 0));

@@ -291,7 +291,7 @@ impl History {
             }
             AggregatorMsg::Event(EventKind::Peer(PeerUpdate {
                 peer,
-                part: PeerRole::Out { .. },
+                role: PeerRole::Out { .. },
             })) => {
                 let place = Place::Peer(peer);
                 let mut machines = self.machines.iter_mut();

@@ -25,7 +25,7 @@ use flotilla_messages::{
 };
 
 use super::*;
-use crate::{ConfirmFailures, FailureLimit, Reruns, fake};
+use crate::{ConfirmResults, FailureLimit, Reruns, fake};
 
 const HERE: ExecutorId = ExecutorId(0);
 const ADA: ExecutorId = ExecutorId(1);

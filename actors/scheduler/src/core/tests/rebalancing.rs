@@ -4,7 +4,7 @@ use super::*;
 
 /// Returns a run of two tests, 100 ms after its start. Bob has passed one and has just started the
 /// other as lease 2, and this machine is idle.
-fn one_runs_on_a_peer(confirm_failures: ConfirmFailures) -> Run {
+fn one_runs_on_a_peer(confirm_failures: ConfirmResults) -> Run {
     let mut run = Run::with(SchedulerOptions {
         confirm_failures,
         ..SchedulerOptions::default()
@@ -21,7 +21,7 @@ fn one_runs_on_a_peer(confirm_failures: ConfirmFailures) -> Run {
 #[test]
 fn a_late_test_is_doubled_and_the_first_result_counts() {
     for ((winner, won), (loser, lost)) in [((HERE, 3), (BOB, 2)), ((BOB, 2), (HERE, 3))] {
-        let mut run = one_runs_on_a_peer(ConfirmFailures::Off);
+        let mut run = one_runs_on_a_peer(ConfirmResults::Off);
         assert_eq!(run.at(1000).tick(), []);
         assert_eq!(run.at(1200).tick().leases(), [(3, 2, 2)]);
         assert_eq!(run.at(1201).start(HERE, 3), [], "it was told already");
@@ -34,7 +34,7 @@ fn a_late_test_is_doubled_and_the_first_result_counts() {
 
 #[test]
 fn a_failure_of_a_doubled_test_on_a_peer_waits_for_the_double_here() {
-    let mut run = one_runs_on_a_peer(ConfirmFailures::Auto);
+    let mut run = one_runs_on_a_peer(ConfirmResults::Auto);
     run.at(1200).tick();
     assert_eq!(run.at(1300).end(BOB, 2, Outcome::Fail), []);
     let effects = run.at(1400).end(HERE, 3, Outcome::Pass);
@@ -44,7 +44,7 @@ fn a_failure_of_a_doubled_test_on_a_peer_waits_for_the_double_here() {
 /// Regression: the test failed as one that cannot run, although a peer was running it.
 #[test]
 fn a_copy_that_cannot_run_here_leaves_the_one_that_runs() {
-    let mut run = one_runs_on_a_peer(ConfirmFailures::Off);
+    let mut run = one_runs_on_a_peer(ConfirmResults::Off);
     assert_eq!(run.at(11_000).tick().leases(), [(3, 2, 2)]);
     let effects = run.at(11_001).answer(HERE, 3, executor_errors());
     assert!(

@@ -12,7 +12,7 @@ fn times(count: u32) -> Reruns {
     }
 }
 
-fn with_reruns(reruns: Reruns, confirm_failures: ConfirmFailures) -> Run {
+fn with_reruns(reruns: Reruns, confirm_failures: ConfirmResults) -> Run {
     Run::with(SchedulerOptions {
         reruns,
         confirm_failures,
@@ -22,7 +22,7 @@ fn with_reruns(reruns: Reruns, confirm_failures: ConfirmFailures) -> Run {
 
 /// Returns a run of this many tests with one slot on this machine.
 fn here(reruns: Reruns, tests: u64) -> Run {
-    let mut run = with_reruns(reruns, ConfirmFailures::Off);
+    let mut run = with_reruns(reruns, ConfirmResults::Off);
     run.join(HERE, 1);
     run.find_last(plain(1..=tests));
     run
@@ -192,7 +192,7 @@ fn a_stop_leaves_what_waits_with_what_it_came_to() {
 /// Otherwise, a peer that passes everything would make every failure flaky.
 #[test]
 fn a_confirmation_here_replaces_the_peers_result() {
-    let mut run = with_reruns(times(1), ConfirmFailures::All);
+    let mut run = with_reruns(times(1), ConfirmResults::All);
     run.join(BOB, 1);
     assert_eq!(run.find_last(plain([1])).given(), [(BOB, 1, 1)]);
     run.join(HERE, 1);
@@ -208,7 +208,7 @@ fn a_confirmation_here_replaces_the_peers_result() {
 #[test]
 fn peers_alone_try_at_another_place_if_there_is_one() {
     for next in [BOB, ADA] {
-        let mut run = with_reruns(times(1), ConfirmFailures::Auto);
+        let mut run = with_reruns(times(1), ConfirmResults::Auto);
         run.join(ADA, 1);
         run.find_last(plain([1]));
         if next == BOB {
@@ -220,7 +220,7 @@ fn peers_alone_try_at_another_place_if_there_is_one() {
 
 #[test]
 fn an_attempt_that_is_lost_is_repeated_while_any_executor_is_left() {
-    let mut run = with_reruns(times(2), ConfirmFailures::Auto);
+    let mut run = with_reruns(times(2), ConfirmResults::Auto);
     run.join(ADA, 1);
     run.find_last(plain([1]));
     run.fail(ADA);
@@ -232,7 +232,7 @@ fn an_attempt_that_is_lost_is_repeated_while_any_executor_is_left() {
 
 #[test]
 fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
-    let mut run = with_reruns(times(2), ConfirmFailures::Off);
+    let mut run = with_reruns(times(2), ConfirmResults::Off);
     run.join(ADA, 1);
     run.find_last(plain(1..=4));
     assert_eq!(
@@ -258,7 +258,7 @@ fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
             max_tests: 1,
             ..times(1)
         },
-        ConfirmFailures::All,
+        ConfirmResults::All,
     );
     run.join(HERE, 1);
     run.find_last(plain([1]));
@@ -285,7 +285,7 @@ fn a_test_whose_reruns_end_with_a_lost_executor_is_not_leased_again() {
 
 /// Returns a run whose only test runs on this machine, and which has a peer.
 fn running_here(reruns: Reruns) -> Run {
-    let mut run = with_reruns(reruns, ConfirmFailures::Auto);
+    let mut run = with_reruns(reruns, ConfirmResults::Auto);
     run.join(HERE, 1);
     run.find_last(plain([5]));
     run.start(HERE, 1);
@@ -323,7 +323,7 @@ fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
 /// many seconds as its last digit says.
 fn with_serial_tests(credits: &[usize], isolates: bool, tests: &[Vec<Entry>]) -> Run {
     let mut run = Run::with(SchedulerOptions {
-        confirm_failures: ConfirmFailures::Off,
+        confirm_failures: ConfirmResults::Off,
         failure_limit: failure_limit(2),
         expected_duration: Box::new(|test| Some(Duration::from_secs(test % 10))),
         ..SchedulerOptions::default()

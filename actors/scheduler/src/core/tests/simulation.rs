@@ -141,7 +141,7 @@ fn build_of(test: CaseId) -> u32 {
 }
 
 impl World {
-    fn new(confirm_failures: ConfirmFailures, reruns: Reruns, failure_limit: FailureLimit) -> Self {
+    fn new(confirm_failures: ConfirmResults, reruns: Reruns, failure_limit: FailureLimit) -> Self {
         Self::with(SchedulerOptions {
             confirm_failures,
             reruns,
@@ -598,11 +598,11 @@ fn ending(how: How) -> LeaseResult {
     }
 }
 
-fn confirm() -> impl Strategy<Value = ConfirmFailures> {
+fn confirm() -> impl Strategy<Value = ConfirmResults> {
     prop_oneof![
-        Just(ConfirmFailures::Auto),
-        Just(ConfirmFailures::All),
-        Just(ConfirmFailures::Off)
+        Just(ConfirmResults::Auto),
+        Just(ConfirmResults::All),
+        Just(ConfirmResults::Off)
     ]
 }
 
@@ -710,7 +710,7 @@ proptest! {
     fn a_stopped_run_ends_once_its_leases_are_answered(
         steps in steps(), at in any::<prop::sample::Index>(), kill in any::<bool>(), reruns in reruns(),
     ) {
-        let mut world = World::new(ConfirmFailures::All, reruns, FailureLimit::default());
+        let mut world = World::new(ConfirmResults::All, reruns, FailureLimit::default());
         let at = at.index(steps.len() + 1);
         for (position, step) in steps.into_iter().enumerate() {
             if position == at {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use flotilla_judge::{UnexpectedSubtest, hunks, is_about_stderr};
+use flotilla_judge::{UnexpectedSubtest, hunk_lines, is_about_stderr};
 use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::name::typed;
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
@@ -208,11 +208,11 @@ impl Block {
             .filter(|_| attempt.outcome == Outcome::Fail);
 
         let subtests = failure::unexpected_subtests(attempt);
-        let is_repeated = match difference {
+        let is_redundant = match difference {
             Some(difference) => makes_message_redundant(difference, &message),
             None => attempt.outcome == Outcome::Fail && !subtests.is_empty(),
         };
-        if !is_repeated {
+        if !is_redundant {
             lines.add_message(&message);
         }
         let shows_all = context.shows.blocks == BlockCount::All && context.shows.failed;
@@ -378,13 +378,13 @@ fn is_about_lines(message: &str) -> bool {
 /// is plainly visible.
 fn makes_message_redundant(difference: &str, message: &str) -> bool {
     let first = |sign| {
-        hunks(difference)
+        hunk_lines(difference)
             .find_map(|line| line.strip_prefix(sign))
             .unwrap_or_default()
     };
     let [expected, actual] = ['-', '+'].map(first);
-    let is_whole = expected.len().max(actual.len()) < MAX_COLUMNS / 2;
-    is_about_lines(message) && is_whole && expected.trim() != actual.trim()
+    let fits_on_line = expected.len().max(actual.len()) < MAX_COLUMNS / 2;
+    is_about_lines(message) && fits_on_line && expected.trim() != actual.trim()
 }
 
 /// Returns the file name from the second line of a diff. The first line is a title.
@@ -530,7 +530,7 @@ impl Lines<'_> {
                 line
             }
         };
-        let lines = Vec::from_iter(hunks(difference).skip(1).map(without_numbers));
+        let lines = Vec::from_iter(hunk_lines(difference).skip(1).map(without_numbers));
         let mut shown = 0;
         for run in lines.chunk_by(|one, next| one.get(..1) == next.get(..1)) {
             if shown >= MAX_LINES {

@@ -136,7 +136,7 @@ impl Blocks {
         let cause = failure::shared_cause(attempt);
         // The message of a repeated test may contain different numbers in each round, so key it by
         // cause.
-        let way = if self.context.reported.is_repeated() {
+        let signature = if self.context.reported.is_repeated() {
             (cause.clone().unwrap_or_default(), None)
         } else {
             (failure::expectation(attempt), attempt.difference.as_ref())
@@ -144,7 +144,7 @@ impl Blocks {
         let key = self
             .keys
             .hasher()
-            .hash_one((attempt.name.path(), verdict, way));
+            .hash_one((attempt.name.path(), verdict, signature));
         if !self.keys.insert(key) {
             return self.join(key, report, attempt, console);
         }
@@ -153,7 +153,7 @@ impl Blocks {
         }
 
         let is_new_verdict = !self.held.iter().any(|held| held.block.verdict == verdict);
-        let is_new_cause = cause.is_some() && self.size_of(cause.as_ref()) == 1;
+        let is_new_cause = cause.is_some() && self.count_with_cause(cause.as_ref()) == 1;
         let is_wanted = is_new_cause || self.belongs_in_log(cause.as_ref(), console);
         // A new cause may turn out to be the most common, so reserve space for it even when the
         // buffer is full.
@@ -197,7 +197,7 @@ impl Blocks {
     }
 
     /// Returns the number of failures with this cause so far, or 0 if `cause` is `None`.
-    fn size_of(&self, cause: Option<&String>) -> usize {
+    fn count_with_cause(&self, cause: Option<&String>) -> usize {
         cause
             .and_then(|cause| self.causes.get(cause))
             .copied()
@@ -209,7 +209,7 @@ impl Blocks {
     fn belongs_in_log(&self, cause: Option<&String>, console: &Console) -> bool {
         console.columns().is_none()
             && self.shown.len() < MAX_HELD
-            && self.size_of(cause) <= MAX_BLOCKS
+            && self.count_with_cause(cause) <= MAX_BLOCKS
     }
 
     fn shows_all(&self) -> bool {
@@ -243,7 +243,7 @@ impl Blocks {
             return self.release(console, |_, _| true);
         }
         let mut held = std::mem::take(&mut self.held);
-        held.sort_by_key(|held| Reverse(self.size_of(held.cause.as_ref())));
+        held.sort_by_key(|held| Reverse(self.count_with_cause(held.cause.as_ref())));
         self.held = held;
         let first = self.held.first().map(|held| held.key);
         let is_log = console.columns().is_none();

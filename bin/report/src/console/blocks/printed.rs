@@ -231,11 +231,11 @@ pub(super) fn relative(text: &str, root: &Path) -> String {
 /// Group 1 captures the message.
 fn report_pattern(message: &str) -> Option<Regex> {
     // A truncated message extends to the end of its line.
-    let (whole, rest) = match message.strip_suffix("...") {
+    let (prefix, rest) = match message.strip_suffix("...") {
         Some(start) => (start, ".*"),
         None => (message, ""),
     };
-    let words = Vec::from_iter(whole.split_whitespace().map(regex::escape));
+    let words = Vec::from_iter(prefix.split_whitespace().map(regex::escape));
     if words.is_empty() {
         return None;
     }

@@ -27,7 +27,7 @@ pub struct Bar {
     /// Returns the terminal's size in columns and rows.
     size: fn() -> (usize, usize),
     /// Whether the bar may be drawn now.
-    shown: fn() -> bool,
+    may_draw: fn() -> bool,
 }
 
 impl Bar {
@@ -35,7 +35,7 @@ impl Bar {
     /// only whole lines are written.
     pub fn new(console: Console, blocks: Blocks) -> Self {
         Self {
-            shown: terminal::in_foreground,
+            may_draw: terminal::in_foreground,
             ..Self::with_size(console, blocks, terminal::size)
         }
     }
@@ -54,7 +54,7 @@ impl Bar {
             estimate: Estimate::default(),
             sending: Sending::default(),
             size,
-            shown: || true,
+            may_draw: || true,
         }
     }
 
@@ -63,17 +63,17 @@ impl Bar {
         if text.is_empty() {
             return;
         }
-        if !(self.shown)() {
+        if !(self.may_draw)() {
             self.frame.forget();
         }
         self.console
-            .write_after(self.frame.erase(), text.as_bytes());
+            .write_after(self.frame.erase_sequence(), text.as_bytes());
         self.console.write_after(&self.frame.redraw(), b"");
     }
 
     fn erase(&mut self) {
-        if (self.shown)() {
-            self.console.write_after(self.frame.erase(), b"");
+        if (self.may_draw)() {
+            self.console.write_after(self.frame.erase_sequence(), b"");
         }
         self.frame.forget();
     }
@@ -104,7 +104,7 @@ impl Reporter for Bar {
     fn tick(&mut self, status: &RunStatus) {
         let blocks = self.blocks.tick(status, &self.console);
         self.print(&blocks);
-        if !(self.shown)() {
+        if !(self.may_draw)() {
             self.frame.forget();
             return;
         }
@@ -161,7 +161,7 @@ fn bar_lines(
         running
             .iter()
             .take(most)
-            .map(|test| named(test, *elapsed, room)),
+            .map(|test| running_test_line(test, *elapsed, room)),
     );
     if let Some(failure) = state.latest_failure
         && rows > ROWS_PER_TEST
@@ -237,7 +237,7 @@ fn counts(state: &BarState<'_>, room: usize, console: &Console) -> String {
 }
 
 /// Formats `0:12 mjsunit/array-sort (default) on 10.92.0.2`.
-fn named(test: &RunningTest, elapsed: Duration, room: usize) -> String {
+fn running_test_line(test: &RunningTest, elapsed: Duration, room: usize) -> String {
     let time = clock(elapsed.saturating_sub(test.since));
     let place = match test.place.peer() {
         Some(peer) if room + 1 >= NARROW => format!(
@@ -293,7 +293,7 @@ impl Frame {
     }
 
     /// Returns the text that erases the lines until they are drawn again.
-    fn erase(&self) -> &'static str {
+    fn erase_sequence(&self) -> &'static str {
         if self.lines.is_empty() {
             ""
         } else {
@@ -474,14 +474,23 @@ mod tests {
     #[test]
     fn the_cursor_returns_to_the_first_line() {
         let mut frame = Frame::default();
-        assert_eq!((frame.erase(), frame.redraw()), ("", String::new()));
+        assert_eq!(
+            (frame.erase_sequence(), frame.redraw()),
+            ("", String::new())
+        );
         assert_eq!(frame.draw(vec!["a".into()]), "\ra\x1b[K\x1b[J\r");
         let drawn = frame.draw(vec!["a".into(), "b".into(), "c".into()]);
         assert_eq!(drawn, "\ra\x1b[K\r\nb\x1b[K\r\nc\x1b[K\x1b[J\r\x1b[2A");
-        assert_eq!((frame.erase(), frame.redraw()), ("\r\x1b[J", drawn));
+        assert_eq!(
+            (frame.erase_sequence(), frame.redraw()),
+            ("\r\x1b[J", drawn)
+        );
         assert_eq!(frame.draw(vec!["a".into(), "b".into(), "c".into()]), "");
         frame.forget();
-        assert_eq!((frame.erase(), frame.redraw()), ("", String::new()));
+        assert_eq!(
+            (frame.erase_sequence(), frame.redraw()),
+            ("", String::new())
+        );
     }
 
     #[test]

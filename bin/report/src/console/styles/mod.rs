@@ -25,7 +25,7 @@ pub fn slow_line(test: &RunningTest, elapsed: Duration) -> String {
     let time = seconds(elapsed.saturating_sub(test.since));
     format!(
         "SLOW {}: running for {time}, timeout {} s",
-        placed(test),
+        name_with_peer(test),
         test.timeout.as_secs_f64()
     )
 }
@@ -82,9 +82,9 @@ fn answer_to_key(asked: &Asked, event: &Event) -> String {
             }];
             for (test, output) in tests {
                 let time = clock(event.elapsed.saturating_sub(test.since));
-                lines.push(format!("{time} {}", placed(test)));
+                lines.push(format!("{time} {}", name_with_peer(test)));
                 lines.extend(
-                    latest(output.as_deref())
+                    last_output_lines(output.as_deref())
                         .into_iter()
                         .map(|line| format!("     {line}")),
                 );
@@ -94,13 +94,13 @@ fn answer_to_key(asked: &Asked, event: &Event) -> String {
     }
 }
 
-fn placed(test: &RunningTest) -> String {
+fn name_with_peer(test: &RunningTest) -> String {
     format!("{}{}", test.name, clause(" on ", test.place.peer(), ""))
 }
 
 /// Returns the last lines of a test's output, sanitised so that they cannot spoof other lines or
 /// control the terminal.
-fn latest(output: Option<&[u8]>) -> Vec<String> {
+fn last_output_lines(output: Option<&[u8]>) -> Vec<String> {
     let Some(output) = output else {
         return vec!["(peers send output only when a test finishes)".into()];
     };
@@ -163,9 +163,9 @@ pub struct Plain {
     blocks: Blocks,
     sending: Sending,
     /// When the last transfer line was written, relative to the start of the run.
-    sent: Option<Duration>,
+    last_transfer_at: Option<Duration>,
     /// When the last progress line was written, relative to the start of the run.
-    last: Duration,
+    last_progress_at: Duration,
     /// The number of slow tests so far.
     slow: usize,
     /// Whether counts, transfers and slow tests are shown.
@@ -179,8 +179,8 @@ impl Plain {
             console,
             blocks,
             sending: Sending::default(),
-            sent: None,
-            last: Duration::ZERO,
+            last_transfer_at: None,
+            last_progress_at: Duration::ZERO,
             slow: 0,
             shows_progress: true,
         }
@@ -214,11 +214,11 @@ impl Reporter for Plain {
                 // Print the first line immediately: the event is only sent once a transfer has
                 // lasted a second.
                 if self
-                    .sent
+                    .last_transfer_at
                     .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= MIN_INTERVAL)
                     && let Some(line) = self.sending.line()
                 {
-                    self.sent = Some(event.elapsed);
+                    self.last_transfer_at = Some(event.elapsed);
                     self.console.line(&line);
                 }
             }
@@ -233,9 +233,9 @@ impl Reporter for Plain {
     fn tick(&mut self, status: &RunStatus) {
         let blocks = self.blocks.tick(status, &self.console);
         self.console.write(blocks.as_bytes());
-        let silence = self.last.clamp(MIN_INTERVAL, MAX_SILENCE);
-        if self.shows_progress && status.elapsed.saturating_sub(self.last) >= silence {
-            self.last = status.elapsed;
+        let silence = self.last_progress_at.clamp(MIN_INTERVAL, MAX_SILENCE);
+        if self.shows_progress && status.elapsed.saturating_sub(self.last_progress_at) >= silence {
+            self.last_progress_at = status.elapsed;
             self.console.line(&counts_line(&status.stats));
         }
     }

@@ -28,7 +28,7 @@ pub struct Compact {
     console: Console,
     context: Context,
     sending: Sending,
-    shown: usize,
+    status_width: usize,
 }
 
 impl Compact {
@@ -38,16 +38,16 @@ impl Compact {
             console,
             context,
             sending: Sending::default(),
-            shown: 0,
+            status_width: 0,
         }
     }
 
     fn status(&mut self, event: &Event, name: &str) {
-        let times = format::clock(event.elapsed);
+        let elapsed = format::clock(event.elapsed);
         let percent = format!("% {:3}", event.stats.percent());
         let passed = format!("+{:4}", event.stats.counts.expected);
         let failed = format!("-{:4}", event.stats.counts.unexpected);
-        let head = times.len() + percent.len() + passed.len() + failed.len() + "[|||]: ".len();
+        let head = elapsed.len() + percent.len() + passed.len() + failed.len() + "[|||]: ".len();
         let room = WIDTH.saturating_sub(head);
         let name = on_one_line(name);
         let name = printable(name.as_bytes(), false);
@@ -56,27 +56,27 @@ impl Compact {
             None => name.into_owned(),
         };
         let line = format!(
-            "[{times}|{}|{}|{}]: {name}",
+            "[{elapsed}|{}|{}|{}]: {name}",
             self.console.styled(Style::Percent, &percent),
             self.console.styled(Style::Good, &passed),
             self.console.styled(Style::Bad, &failed),
         );
-        let clear = self.clear();
-        self.shown = head + name.chars().count();
+        let clear = self.take_erase_sequence();
+        self.status_width = head + name.chars().count();
         self.console.write_after(&clear, line.as_bytes());
     }
 
     /// Returns the text that erases the status line.
-    fn clear(&mut self) -> String {
-        match std::mem::take(&mut self.shown) {
+    fn take_erase_sequence(&mut self) -> String {
+        match std::mem::take(&mut self.status_width) {
             0 => String::new(),
             _ if self.console.color() => "\x1b[1K\r".into(),
-            shown => format!("\r{}\r", " ".repeat(shown)),
+            status_width => format!("\r{}\r", " ".repeat(status_width)),
         }
     }
 
     fn print(&mut self, text: &str) {
-        let clear = self.clear();
+        let clear = self.take_erase_sequence();
         self.console.write_after(&clear, text.as_bytes());
     }
 }
@@ -102,7 +102,7 @@ impl Reporter for Compact {
             }
             EventKind::RunFinished(_) => {
                 self.status(event, "Done");
-                self.shown = 0;
+                self.status_width = 0;
                 self.console.line("");
             }
             EventKind::Sending { .. } => {

@@ -84,7 +84,7 @@ impl Conformance {
         }
         let scores = self.scorer.scores();
         let conclusion = end.conclusion();
-        let only = self
+        let selection_note = self
             .selection
             .as_ref()
             .map(|selection| format!("the selection was: {selection}"));
@@ -93,7 +93,7 @@ impl Conformance {
             engine: &self.engine,
             started: self.started,
             versions: &self.versions,
-            partial: conclusion.incomplete_because().or(only),
+            partial: conclusion.incomplete_because().or(selection_note),
             conclusion,
         };
         let count = scores.total().tests;

@@ -77,7 +77,7 @@ pub const FIXED_VALUE_FIELDS: [&str; 9] = [
     "outcome",
     "outcomes",
     "cause",
-    "part",
+    "role",
     "framework",
 ];
 
@@ -487,7 +487,7 @@ fn separators(json: &[u8]) -> usize {
 pub enum VersionError {
     /// The first line does not specify a format.
     #[error("it is not an event log")]
-    NoLog(#[source] serde_json::Error),
+    NotALog(#[source] serde_json::Error),
     /// The log has this unsupported major and minor version.
     #[error("its format is {0}.{1}, and this runner reads only {MAJOR_VERSION}.x")]
     Major(u32, u32),
@@ -532,7 +532,7 @@ impl EventLine {
             minor: u32,
         }
 
-        let FirstLine { format } = serde_json::from_slice(line).map_err(VersionError::NoLog)?;
+        let FirstLine { format } = serde_json::from_slice(line).map_err(VersionError::NotALog)?;
         if format.major != MAJOR_VERSION {
             return Err(VersionError::Major(format.major, format.minor));
         }

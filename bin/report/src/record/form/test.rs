@@ -87,7 +87,7 @@ forms! {
         /// The peer's name.
         peer: String,
         /// `idle` (not used for now), `asked`, `joined` or `out`.
-        part: Word,
+        role: Word,
     } optional {
         /// For `joined`, the number of bytes sent to the peer.
         sent_bytes: u64,
@@ -224,13 +224,13 @@ impl From<SlowForm> for RunningTest {
 }
 
 impl From<PeerUpdate> for PeerForm {
-    fn from(PeerUpdate { peer, part }: PeerUpdate) -> Self {
-        let plain = |part: &'static str| Self {
+    fn from(PeerUpdate { peer, role }: PeerUpdate) -> Self {
+        let plain = |role: &'static str| Self {
             peer,
-            part: part.into(),
+            role: role.into(),
             ..Self::default()
         };
-        match part {
+        match role {
             PeerRole::Asked => plain("asked"),
             PeerRole::Joined { sent } => Self {
                 sent_bytes: sent,
@@ -249,9 +249,9 @@ impl From<PeerUpdate> for PeerForm {
 }
 
 impl PeerForm {
-    /// Converts back. Returns `None` if `part` is unknown.
+    /// Converts back. Returns `None` if `role` is unknown.
     pub fn into_update(self) -> Option<PeerUpdate> {
-        let part = match &*self.part {
+        let role = match &*self.role {
             "asked" => PeerRole::Asked,
             "joined" => PeerRole::Joined {
                 sent: bounded(self.sent_bytes),
@@ -266,7 +266,7 @@ impl PeerForm {
         };
         Some(PeerUpdate {
             peer: self.peer,
-            part,
+            role,
         })
     }
 }

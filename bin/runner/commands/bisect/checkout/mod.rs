@@ -48,7 +48,7 @@ pub struct Checkout {
     untracked: Vec<(PathBuf, FileCopy)>,
     /// Nested test repositories that are not submodules, such as those managed by V8's `gclient
     /// sync`, with their original commits.
-    others: Vec<(Repository, String)>,
+    nested_repositories: Vec<(Repository, String)>,
 }
 
 impl Checkout {
@@ -87,7 +87,7 @@ impl Checkout {
             mover,
             known_changes: HashSet::new(),
             untracked: Vec::new(),
-            others: Vec::new(),
+            nested_repositories: Vec::new(),
         })
     }
 
@@ -143,11 +143,14 @@ impl Checkout {
             if let Some(top) = flotilla_os::repository_of(path)
                 && !self.repository.top.starts_with(top)
                 && !members.iter().any(|member| member.top == top)
-                && !self.others.iter().any(|(other, _)| other.top == top)
+                && !self
+                    .nested_repositories
+                    .iter()
+                    .any(|(other, _)| other.top == top)
                 && let Some(other) = self.repository.nested(top)
                 && let Some(commit) = other.commit("HEAD")?
             {
-                self.others.push((other, commit));
+                self.nested_repositories.push((other, commit));
             }
         }
         for member in &members {
@@ -203,7 +206,7 @@ impl Checkout {
 
     /// Reverts any changes that a build made to the files saved by [`Self::remember_untracked`].
     fn put_back_untracked(&self) -> Result<(), BisectError> {
-        for (other, commit) in &self.others {
+        for (other, commit) in &self.nested_repositories {
             if other.commit("HEAD")?.is_some_and(|head| head != *commit) {
                 other.run(["checkout", "--quiet", "--detach", commit, "--"])?;
             }
@@ -232,10 +235,10 @@ impl Checkout {
         for member in self.repository.with_submodules()? {
             let mut unsaved = Vec::new();
             for path in member.changes(false)? {
-                let place = member.top.join(path);
+                let full_path = member.top.join(path);
                 // A deleted file has nothing to save.
-                if shelf::exists(&place) && self.known_changes.insert(place.clone()) {
-                    unsaved.push(place);
+                if shelf::exists(&full_path) && self.known_changes.insert(full_path.clone()) {
+                    unsaved.push(full_path);
                 }
             }
             if let Some(first) = unsaved.first() {

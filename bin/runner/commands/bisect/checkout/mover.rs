@@ -83,9 +83,9 @@ impl Mover {
     ) -> Result<(), BisectError> {
         let mut submodule = parent.nested(path);
         if submodule.is_none() {
-            let place = parent.top.join(path);
+            let full_path = parent.top.join(path);
             // git creates a directory for every submodule that a sparse checkout does not exclude.
-            if self.absent.contains(&place) || !place.is_dir() {
+            if self.absent.contains(&full_path) || !full_path.is_dir() {
                 return Ok(());
             }
             let declared = SubmoduleConfig::find(parent, commit, path);
@@ -96,7 +96,7 @@ impl Mover {
                      it: 'git config submodule.{}.update none'",
                     declared.name
                 );
-                self.note_missing(place, &problem);
+                self.note_missing(full_path, &problem);
             }
         }
         let Some(submodule) = submodule else {
@@ -134,10 +134,10 @@ impl Mover {
         let current = repository.index()?;
         let source = repository.tree(commit)?;
         let is_taken = |path: &Path| {
-            let place = repository.top.join(path);
+            let full_path = repository.top.join(path);
             // A submodule that exists in both is overlaid recursively, below.
             let is_shared = current.has_submodule(path) && source.has_submodule(path);
-            pinned.touches(&place) && !is_shared && !self.absent.contains(&place)
+            pinned.touches(&full_path) && !is_shared && !self.absent.contains(&full_path)
         };
         let kept = current.0.iter().filter(|(path, _)| !is_taken(path));
         let taken = source.0.iter().filter(|(path, _)| is_taken(path));
@@ -201,15 +201,15 @@ impl Mover {
             if target.get(path) == Some(entry) {
                 continue;
             }
-            let place = repository.top.join(path);
+            let full_path = repository.top.join(path);
             if entry.is_submodule() && !target.has_submodule(path) {
                 remove_submodule(repository, &shelf, path)?;
             }
             if !changed.contains(path)
-                && !self.originals.contains_key(&place)
-                && let Some(copy) = FileCopy::take(&place)
+                && !self.originals.contains_key(&full_path)
+                && let Some(copy) = FileCopy::take(&full_path)
             {
-                self.originals.insert(place, (entry.clone(), copy));
+                self.originals.insert(full_path, (entry.clone(), copy));
             }
             leaving.insert(path.as_os_str().to_ascii_lowercase());
         }
@@ -237,14 +237,14 @@ impl Mover {
     ) -> Result<(), BisectError> {
         Shelf::of(repository).restore(entries, Occupant::Delete)?;
         let mut rewritten = Vec::new();
-        for (place, (entry, copy)) in &self.originals {
-            if let Ok(path) = place.strip_prefix(&repository.top)
+        for (full_path, (entry, copy)) in &self.originals {
+            if let Ok(path) = full_path.strip_prefix(&repository.top)
                 && entries.get(path) == Some(entry)
-                && pinned.is_none_or(|pinned| pinned.covers(place))
-                && place.is_file()
-                && !copy.matches(place)
+                && pinned.is_none_or(|pinned| pinned.covers(full_path))
+                && full_path.is_file()
+                && !copy.matches(full_path)
             {
-                copy.put(place)?;
+                copy.put(full_path)?;
                 rewritten.push(path);
             }
         }
@@ -273,9 +273,9 @@ fn remove_submodule(
     shelf: &Shelf<'_>,
     path: &Path,
 ) -> Result<(), BisectError> {
-    let place = parent.top.join(path);
-    if is_substitute(&place) {
-        return shelf::remove(&place);
+    let full_path = parent.top.join(path);
+    if is_substitute(&full_path) {
+        return shelf::remove(&full_path);
     }
     shelf.shelve_submodule(path)
 }

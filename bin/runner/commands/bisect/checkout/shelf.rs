@@ -78,14 +78,14 @@ impl<'a> Shelf<'a> {
 
     /// Shelves the untracked files at and below a path.
     fn shelve_untracked(&self, path: &Path, index: &Entries) -> Result<(), BisectError> {
-        let place = self.top.join(path);
-        if !exists(&place) || index.get(path).is_some() {
+        let full_path = self.top.join(path);
+        if !exists(&full_path) || index.get(path).is_some() {
             return Ok(());
         }
-        if !index.has_any_in(path) || !is_directory(&place) {
-            return merge(&place, &self.dir.join(FILES).join(path));
+        if !index.has_any_in(path) || !is_directory(&full_path) {
+            return merge(&full_path, &self.dir.join(FILES).join(path));
         }
-        for name in names(&place)? {
+        for name in names(&full_path)? {
             self.shelve_untracked(&path.join(name), index)?;
         }
         Ok(())
@@ -110,11 +110,11 @@ impl<'a> Shelf<'a> {
         occupant: Occupant,
     ) -> Result<(), BisectError> {
         let shelved = self.dir.join(FILES).join(path);
-        let place = self.top.join(path);
+        let full_path = self.top.join(path);
         if index.get(path).is_some() {
             return Ok(());
         }
-        if is_directory(&shelved) && is_directory(&place) {
+        if is_directory(&shelved) && is_directory(&full_path) {
             for name in names(&shelved)? {
                 self.restore_files(&path.join(name), index, occupant)?;
             }
@@ -122,19 +122,19 @@ impl<'a> Shelf<'a> {
             let _ = fs::remove_dir(&shelved);
             return Ok(());
         }
-        if index.has_any_in(path) && exists(&place) {
+        if index.has_any_in(path) && exists(&full_path) {
             return Ok(());
         }
-        replace(&shelved, &place, occupant)
+        replace(&shelved, &full_path, occupant)
     }
 
     /// Shelves a submodule's directory, unless it is empty.
     pub fn shelve_submodule(&self, path: &Path) -> Result<(), BisectError> {
-        let place = self.top.join(path);
-        if !exists(&place) || fs::remove_dir(&place).is_ok() {
+        let full_path = self.top.join(path);
+        if !exists(&full_path) || fs::remove_dir(&full_path).is_ok() {
             return Ok(());
         }
-        merge(&place, &self.submodule(path))
+        merge(&full_path, &self.submodule(path))
     }
 
     /// Restores a submodule's directory, if it is shelved.
@@ -143,10 +143,10 @@ impl<'a> Shelf<'a> {
         if !exists(&shelved) {
             return Ok(());
         }
-        let place = self.top.join(path);
+        let full_path = self.top.join(path);
         // git has created an empty directory in its place.
-        let _ = fs::remove_dir(&place);
-        replace(&shelved, &place, occupant)
+        let _ = fs::remove_dir(&full_path);
+        replace(&shelved, &full_path, occupant)
     }
 
     /// Returns where a submodule is shelved. The suffix separates a submodule `a` from a submodule
@@ -160,28 +160,28 @@ impl<'a> Shelf<'a> {
 
 /// Shelves a file or directory, merging it with what is already shelved. If two files have the same
 /// path, the first one wins, since only a build can have created the second.
-fn merge(place: &Path, shelved: &Path) -> Result<(), BisectError> {
+fn merge(full_path: &Path, shelved: &Path) -> Result<(), BisectError> {
     let is_below_file = shelved
         .ancestors()
         .any(|above| exists(above) && !above.is_dir());
     if !exists(shelved) && !is_below_file {
-        return rename(place, shelved);
+        return rename(full_path, shelved);
     }
-    if is_directory(place) && is_directory(shelved) {
-        for name in names(place)? {
-            merge(&place.join(&name), &shelved.join(&name))?;
+    if is_directory(full_path) && is_directory(shelved) {
+        for name in names(full_path)? {
+            merge(&full_path.join(&name), &shelved.join(&name))?;
         }
     }
-    remove(place)
+    remove(full_path)
 }
 
 /// Moves a shelved file or directory back into the working tree.
-fn replace(shelved: &Path, place: &Path, occupant: Occupant) -> Result<(), BisectError> {
-    if exists(place) && occupant == Occupant::Keep {
+fn replace(shelved: &Path, full_path: &Path, occupant: Occupant) -> Result<(), BisectError> {
+    if exists(full_path) && occupant == Occupant::Keep {
         return Ok(());
     }
-    remove(place)?;
-    rename(shelved, place)
+    remove(full_path)?;
+    rename(shelved, full_path)
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), BisectError> {

@@ -14,7 +14,7 @@ use std::ops::Range;
 
 use super::directive::{Directive, DirectiveKind, Piece};
 use super::pattern::CheckError;
-use super::{Failure, shown};
+use super::{Failure, describe_line};
 use crate::text::quoted;
 
 /// Returns the failure reason if `output` does not satisfy the test's CHECK lines.
@@ -228,6 +228,6 @@ impl Matcher<'_> {
         let (before, after) = self.text.split_at(at);
         let before = String::from_utf8_lossy(before);
         let text = format!("{before}{}", String::from_utf8_lossy(after));
-        shown(&text, before.len())
+        describe_line(&text, before.len())
     }
 }

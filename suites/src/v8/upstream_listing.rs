@@ -13,7 +13,7 @@ use crate::kit::option_groups::Framework;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/run-tests.py what it would run",
-    source: include_str!("own_listing.py"),
+    source: include_str!("upstream_listing.py"),
     max_output: PythonScript::MAX_LISTING,
     timeout_factor: 1,
 };

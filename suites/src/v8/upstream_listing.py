@@ -1,6 +1,6 @@
-"""Prints the tests that V8's upstream runner would run, for own_listing.rs: one line of JSON each.
+"""Prints the tests that V8's upstream runner would run, for upstream_listing.rs: one line of JSON each.
 
-usage, in the root of a tree of V8 9.8 or later: python3 own_listing.py LEFT-OUT,SUITES [run-tests.py's arguments]
+usage, in the root of a tree of V8 9.8 or later: python3 upstream_listing.py LEFT-OUT,SUITES [run-tests.py's arguments]
 
 The tree's own classes do all the work. Only the processor that would start the tests, and the progress, are replaced.
 """

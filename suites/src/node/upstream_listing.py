@@ -1,6 +1,6 @@
-"""Prints the tests that Node's upstream runner would run, for own_listing.rs: one line of JSON each.
+"""Prints the tests that Node's upstream runner would run, for upstream_listing.rs: one line of JSON each.
 
-usage, in the root of a checkout: python3 own_listing.py LEFT-OUT,SUITES [--default-suites=ALL,SUITES] [test.py's arguments]
+usage, in the root of a checkout: python3 upstream_listing.py LEFT-OUT,SUITES [--default-suites=ALL,SUITES] [test.py's arguments]
 
 With --default-suites, it prints only the names of the suites that run by default.
 

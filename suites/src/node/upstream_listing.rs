@@ -16,7 +16,7 @@ use crate::kit::error::ListError;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
-    source: include_str!("own_listing.py"),
+    source: include_str!("upstream_listing.py"),
     max_output: PythonScript::MAX_LISTING,
     timeout_factor: 1,
 };
