@@ -59,6 +59,18 @@ fn state(tree: &Fixture) -> (String, bool) {
 }
 
 #[test]
+fn an_edit_of_the_pinned_test_during_a_step_is_saved() {
+    let edit = "echo \\# mine >>test/mjsunit/young.js";
+    let tree = history(&format!("[ $(cat out/number) != 4 ] || {edit}; {FAILS}"));
+    let ran = bisect(&tree, BUILD, &["--good=main~8"]);
+    let printed = ran.stderr();
+    let mut commands = printed.split('\'');
+    let stash = commands.find_map(|part| part.strip_prefix("git stash apply "));
+    let saved = format!("{}:test/mjsunit/young.js", stash.expect(&printed));
+    assert!(tree.git(&["show", &saved]).contains("\n# mine"));
+}
+
+#[test]
 fn the_commit_is_found_with_a_younger_test_and_past_builds_that_fail_or_never_end() {
     let tree = history(FAILS);
     says(

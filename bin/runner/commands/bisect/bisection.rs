@@ -421,8 +421,11 @@ impl Bisection<'_> {
     fn build(&mut self) -> Result<Option<String>, BisectError> {
         self.tester.check_signal()?;
         let signal = || self.tester.signal();
-        self.build
-            .run(self.checkout.here()?, &self.pinned.built, &signal)
+        self.build.run(
+            self.checkout.enter_start_dir()?,
+            &self.pinned.built,
+            &signal,
+        )
     }
 
     /// Runs each test of the question `runs` times, or until one fails.

@@ -10,7 +10,7 @@ mod mover;
 mod shelf;
 mod substitute;
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -42,8 +42,9 @@ pub struct Checkout {
     /// When the bisection started. Untracked files newer than this were created by a build.
     opened: SystemTime,
     mover: Mover,
-    /// The absolute paths of the tracked files whose changes were saved or made by the bisection.
-    known_changes: HashSet<PathBuf>,
+    /// The tracked files whose changes were saved or made by the bisection, by absolute path, with
+    /// their modification times at that point. A different time reveals a further change.
+    known_changes: HashMap<PathBuf, SystemTime>,
     /// Copies of the untracked tests and settings, by absolute path.
     untracked: Vec<(PathBuf, FileCopy)>,
     /// Nested test repositories that are not submodules, such as those managed by V8's `gclient
@@ -85,7 +86,7 @@ impl Checkout {
             repository,
             opened: SystemTime::now(),
             mover,
-            known_changes: HashSet::new(),
+            known_changes: HashMap::new(),
             untracked: Vec::new(),
             nested_repositories: Vec::new(),
         })
@@ -115,8 +116,9 @@ impl Checkout {
         Ok(())
     }
 
-    /// Returns the directory in which the bisection was started, after making sure that it exists.
-    pub fn here(&self) -> Result<&Path, BisectError> {
+    /// Recreates and enters the directory in which the bisection was started, or the repository's
+    /// root if that fails. Returns the directory that it entered.
+    pub fn enter_start_dir(&self) -> Result<&Path, BisectError> {
         self.mover.enter_here()
     }
 
@@ -196,9 +198,7 @@ impl Checkout {
         self.mover.missing.clear();
         self.put_back_untracked()?;
         for member in self.repository.with_submodules()? {
-            for path in member.changes(false)? {
-                self.known_changes.insert(member.top.join(path));
-            }
+            self.known_changes.extend(changed_files(&member)?);
         }
         self.mover.enter_here()?;
         Ok(())
@@ -215,15 +215,8 @@ impl Checkout {
             if copy.matches(file) {
                 continue;
             }
-            // The user may have made this change, so save it as a git object first.
-            if file.is_file() {
-                let command = ["hash-object", "-w", "--no-filters", "--"].map(OsStr::new);
-                let id = self
-                    .repository
-                    .text(command.into_iter().chain([file.as_os_str()]))?;
-                let file = shown(&self.repository, file).display();
-                notice!("  Reverted {file}; see 'git show {id}' for the change.");
-            }
+            // The user may have made this change.
+            save_file(&self.repository, file)?;
             copy.put(file)?;
         }
         Ok(())
@@ -233,17 +226,15 @@ impl Checkout {
     /// build, but the user may have edited a file in the meantime.
     fn save_changes(&mut self) -> Result<(), BisectError> {
         for member in self.repository.with_submodules()? {
+            let changed = changed_files(&member)?;
             let mut unsaved = Vec::new();
-            for path in member.changes(false)? {
-                let full_path = member.top.join(path);
-                // A deleted file has nothing to save.
-                if shelf::exists(&full_path) && self.known_changes.insert(full_path.clone()) {
-                    unsaved.push(full_path);
+            for (path, time) in &changed {
+                if self.known_changes.get(path) != Some(time) {
+                    unsaved.push(path.clone());
                 }
             }
-            if let Some(first) = unsaved.first() {
-                stash(&member, shown(&self.repository, first), unsaved.len());
-            }
+            stash(&self.repository, &member, &unsaved)?;
+            self.known_changes.extend(changed);
         }
         Ok(())
     }
@@ -277,9 +268,8 @@ pub fn reset(repository: &Repository) -> Result<bool, BisectError> {
     if let Some(start) = bisection_start(repository)? {
         did_work = true;
         let changes = repository.changes(false)?;
-        if let Some(first) = changes.first() {
-            stash(repository, first, changes.len());
-        }
+        let changes = Vec::from_iter(changes.iter().map(|path| repository.top.join(path)));
+        stash(repository, repository, &changes)?;
         let mut mover = Mover::new(repository.top.clone(), repository.top.clone());
         mover.check_out_alone(repository, &start)?;
         repository.run(["bisect", "reset"])?;
@@ -325,20 +315,58 @@ fn bisection_start(repository: &Repository) -> Result<Option<String>, BisectErro
     }
 }
 
-/// Saves a repository's changes as a dangling stash commit and tells the user its id. `first` is
-/// one of the `count` changed files.
-fn stash(repository: &Repository, first: &Path, count: usize) {
-    let files = match count {
-        1 => first.display().to_string(),
-        _ => format!("{} and {} more", first.display(), count - 1),
+/// Returns the absolute path and modification time of each changed tracked file. Deleted files are
+/// omitted, since they have nothing to save.
+fn changed_files(repository: &Repository) -> Result<Vec<(PathBuf, SystemTime)>, BisectError> {
+    let mut files = Vec::new();
+    for path in repository.changes(false)? {
+        let path = repository.top.join(path);
+        if let Ok(time) = path.symlink_metadata().and_then(|found| found.modified()) {
+            files.push((path, time));
+        }
+    }
+    Ok(files)
+}
+
+/// Saves the changes in `member`, which is `repository` or one of its submodules, as a dangling
+/// stash commit, and tells the user its id. Does nothing if `changed` is empty.
+fn stash(
+    repository: &Repository,
+    member: &Repository,
+    changed: &[PathBuf],
+) -> Result<(), BisectError> {
+    let files = match changed {
+        [] => return Ok(()),
+        [only] => shown(repository, only).display().to_string(),
+        [first, rest @ ..] => {
+            let first = shown(repository, first).display();
+            format!("{first} and {} more", rest.len())
+        }
     };
-    match repository.text(["stash", "create"]) {
+    match member.text(["stash", "create"]) {
         Ok(id) if id.is_empty() => {}
         Ok(id) => {
             notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.");
         }
-        Err(error) => notice!("runner: warning: cannot save the changes to {files}: {error}"),
+        // git can't stash some states, such as a file that has become a directory.
+        Err(_) => {
+            for file in changed {
+                save_file(repository, file)?;
+            }
+        }
     }
+    Ok(())
+}
+
+/// Saves a file that is about to be reverted as a git object, and tells the user its id.
+fn save_file(repository: &Repository, file: &Path) -> Result<(), BisectError> {
+    if file.is_file() {
+        let command = ["hash-object", "-w", "--no-filters", "--"].map(OsStr::new);
+        let id = repository.text(command.into_iter().chain([file.as_os_str()]))?;
+        let file = shown(repository, file).display();
+        notice!("  Reverted {file}; see 'git show {id}' for the change.");
+    }
+    Ok(())
 }
 
 /// Returns a path for display, relative to the repository root.

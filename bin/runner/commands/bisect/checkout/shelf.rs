@@ -213,7 +213,7 @@ fn names(dir: &Path) -> Result<Vec<PathBuf>, BisectError> {
 }
 
 /// Whether anything exists at this path, even a dangling symlink.
-pub fn exists(path: &Path) -> bool {
+fn exists(path: &Path) -> bool {
     path.symlink_metadata().is_ok()
 }
 
