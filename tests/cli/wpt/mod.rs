@@ -148,6 +148,18 @@ fn a_list_knows_subtests_and_is_kept_up_to_date() {
 }
 
 #[test]
+fn the_comment_of_a_fixed_subtest_is_kept() {
+    let tree = project(&[("url/a.any.js", "test(() => {}, 'fixed');")]);
+    tree.file("known.txt", "wpt/url/a.any :: \"fixed\" FAIL  # bug 1\n");
+    tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
+    assert_eq!(
+        text(&tree, "known.txt"),
+        "wpt/url/a.any :: \"fixed\" PASS  # bug 1\n"
+    );
+    says(&tree.subcommand(&KNOWN), 0, &[]);
+}
+
+#[test]
 fn a_known_error_tolerates_no_earlier_one_and_erases_no_line() {
     let test = |ended: usize| {
         format!("for (const name of 'abc'.slice(0, {ended})) test(() => {{}}, name); throw 1;")

@@ -86,6 +86,16 @@ fn a_rejection_that_the_runtime_only_logs_is_an_error_unless_the_file_allows_it(
     tree.file("wpt/url/a.any.js", test);
     says(&tree.subcommand(&[]), 1, &["ERROR harness", "rejection"]);
 
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
+    let known = ["--expectations=known-failures.txt"];
+    says(&tree.subcommand(&known), 0, &[]);
+    for new in ["promise rejection.", "rejection: TypeError"] {
+        let logs = format!("printErr('Unhandled {new}'); {test}");
+        tree.file("wpt/url/a.any.js", logs);
+        says(&tree.subcommand(&known), 1, &["ERROR harness"]);
+    }
+    tree.file("known-failures.txt", "");
+
     let allowed = format!("setup({{allow_uncaught_exception: true}}); {test}");
     tree.file("wpt/url/a.any.js", allowed);
     says(&tree.subcommand(&[]), 0, &["1 passed"]);

@@ -53,7 +53,8 @@ pub enum ReportError {
     UnreadList(PathBuf),
     /// Replacing the `--write-expectations` file would lose the line with this 1-based number.
     #[error(
-        "will not replace {}: line {} has a comment or rule that would be lost\nhelp: to update the list, pass it to --expectations too; to start over, delete it",
+        "will not replace {}: line {} has a comment, rule or flaky outcome that would be lost\nhelp: write to a new \
+         file, or update this one by running the tests with it as --expectations",
         .0.display(), .1
     )]
     EditedList(PathBuf, usize),

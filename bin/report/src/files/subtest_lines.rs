@@ -133,7 +133,7 @@ impl SubtestResults {
     }
 
     /// Updates the lines with the given 1-based `numbers` if they refer to unexpected results. A
-    /// line that is no longer needed becomes `None`. Returns the lines to add.
+    /// line that is no longer needed, and has no comment, becomes `None`. Returns the lines to add.
     pub fn update(
         &self,
         test: &str,
@@ -165,7 +165,8 @@ impl SubtestResults {
             };
             if result.is_unexpected {
                 let changed = self.line(name, &label, &rule.statuses) + comment;
-                *line = result.needs_line().then(|| changed.into_bytes());
+                let is_kept = result.needs_line() || !comment.is_empty();
+                *line = is_kept.then(|| changed.into_bytes());
                 unlisted.remove(&label);
             } else if self.may_reach_more && !rule.must_match && result.attempts == self.attempts {
                 // The subtest is reached again, so it must not vanish unnoticed from now on.

@@ -105,19 +105,37 @@ impl Records {
         }
     }
 
-    /// Searches stderr for the runtime's unhandled rejection message, if the driver requested that.
+    /// Records an error for each unhandled rejection that the runtime logged to stderr, if the
+    /// driver requested that.
     pub fn read_stderr(&mut self, stderr: &Captured) {
-        let Some((status @ SubtestStatus::Pass, message)) = &mut self.harness else {
-            return;
-        };
         if !self.checks_stderr {
             return;
         }
+        let text = String::from_utf8_lossy(&stderr.bytes);
+        let mut messages: Vec<&str> = text.lines().filter_map(rejection_in).collect();
+        if stderr.cut() > 0 {
+            messages.push("stderr was truncated, and may have contained unhandled rejections");
+        }
+        if messages.is_empty() {
+            return;
+        }
 
-        let text = String::from_utf8_lossy(&stderr.bytes).to_lowercase();
-        if REJECTIONS.iter().any(|phrase| text.contains(phrase)) {
-            *status = SubtestStatus::Error;
-            *message = "the runtime reported an unhandled rejection".into();
+        // The harness knows nothing of these errors, so its success doesn't account for them.
+        if matches!(self.harness, Some((SubtestStatus::Pass, _))) {
+            self.errors.clear();
+            self.harness = Some((SubtestStatus::Error, super::REJECTION.into()));
+        }
+        // Some runtimes, such as gjs, log the same text for every rejection. Number the repeats, so
+        // that a known rejection doesn't hide a new one.
+        let mut counts: HashMap<Option<String>, u32> = HashMap::new();
+        for message in messages {
+            let mut error = Subtest::harness_error(message.to_owned());
+            let count = counts.entry(error.name.clone()).or_default();
+            *count += 1;
+            if *count > 1 {
+                error.name = error.name.map(|name| format!("{name} ({count})"));
+            }
+            self.push_error(error);
         }
     }
 
@@ -205,7 +223,10 @@ impl Records {
 
     /// Adds an error outside any subtest, unless one with the same cause exists.
     pub(super) fn add_error(&mut self, message: String) {
-        let error = Subtest::harness_error(message);
+        self.push_error(Subtest::harness_error(message));
+    }
+
+    fn push_error(&mut self, error: Subtest) {
         self.exceeds_limits |= self.errors.len() >= MAX_ERRORS;
         if !self.exceeds_limits && self.errors.iter().all(|earlier| earlier.name != error.name) {
             self.errors.push(error);
@@ -256,6 +277,14 @@ impl Records {
             }
         }
     }
+}
+
+/// Returns the first sentence of a rejection message in a line of stderr. The text before it may
+/// contain a timestamp or process ID.
+fn rejection_in(line: &str) -> Option<&str> {
+    let lower = line.to_ascii_lowercase();
+    let start = REJECTIONS.iter().find_map(|phrase| lower.find(phrase))?;
+    line[start..].split(". ").next()
 }
 
 /// Extracts the marker from the driver's first line.
