@@ -21,38 +21,40 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Work {
-        /// Address on which trusted peers' runners connect; falls back to 0.0.0.0 without IPv6.
+        /// Address to listen on for runners from trusted peers. Falls back to 0.0.0.0 if IPv6 is
+        /// unavailable.
         pub address: SocketAddr,
         /// Number of tests to run in parallel [default: one per processor].
         pub jobs: Option<NonZeroU16>,
         /// How clients share this machine: fair (test by test) or serial (one whole run after the
         /// other).
         pub share: ShareMode,
-        /// Maximum number of concurrent clients with fair sharing; others wait.
+        /// Maximum number of clients to serve at once with fair sharing. Additional clients have to
+        /// wait.
         pub max_clients: NonZeroU16,
         /// Disk space in GiB, in the home directory, for tests and engines received from peers.
         pub store_limit: NonZeroU32,
-        /// Days after which unused received files are removed.
+        /// Number of days to keep unused files received from peers.
         pub store_days: NonZeroU16,
         /// Disk space in GiB for the workspaces of all peers.
         pub workspace_limit: NonZeroU32,
-        /// Days without a connection after which a peer's workspace is removed.
+        /// Number of days to keep a peer's workspace after its last connection.
         pub workspace_days: NonZeroU16,
         /// Minimum confinement that this machine accepts for peers' tests: full, partial or off.
-        /// The strongest available is used.
+        /// The strongest available level is always used.
         pub confine: LeastConfinement,
         /// Network access for peers' tests: none, loopback (a private one) or host.
         pub network: TestNetwork,
         /// Memory in MiB that the tests of all jobs may use together [default: three quarters of
-        /// this machine's].
+        /// this machine's memory].
         pub max_memory: Option<NonZeroU32>,
         /// Maximum number of processes and threads per job [default: 1024, plus 128 per parallel
         /// test].
         pub max_processes: Option<NonZeroU32>,
         /// Disk space in MiB for the files that the tests of a job write [default: 8192].
         pub max_disk: Option<NonZeroU32>,
-        /// Stop a job if the disk has fewer MiB free; capped at 5% of the disk's size [default:
-        /// 1024].
+        /// Stop a job if free disk space falls below this many MiB. The threshold is capped at 5%
+        /// of the disk's size [default: 1024].
         pub min_free_disk: Option<u32>,
         /// Maximum duration of a job in seconds [default: 21600, six hours].
         pub max_job_seconds: Option<NonZeroU32>,
@@ -61,8 +63,8 @@ options! {
         pub max_test_seconds: NonZeroU32,
         /// Seconds that `peerd stop` and `peerd restart` wait for running tests to finish.
         pub drain: u32,
-        /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the
-        /// runner's harmless ones.
+        /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the safe
+        /// variables that the runner forwards.
         pub env: BTreeMap<String, String> [table key_only],
     }
 }

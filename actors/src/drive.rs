@@ -216,7 +216,7 @@ fn start_actors(
     };
     let all = Arc::clone(&cases);
     let mut scheduling = SchedulerOptions {
-        confirm_failures: options.confirm_failures,
+        confirm_results: options.confirm_results,
         reruns: options.reruns,
         baseline_ok: options
             .exec

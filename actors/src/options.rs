@@ -46,7 +46,7 @@ pub struct RunOptions {
     /// fail.
     pub exit_after_failures: Option<NonZeroU64>,
     /// Which results from peers are confirmed before they are accepted.
-    pub confirm_failures: ConfirmResults,
+    pub confirm_results: ConfirmResults,
     /// Which tests with unexpected outcomes are run again.
     pub reruns: Reruns,
     /// Whether a flaky test makes the run fail.
@@ -95,7 +95,7 @@ impl RunOptions {
             isolates_serial: false,
             temp_dir: None,
             exit_after_failures: None,
-            confirm_failures: ConfirmResults::default(),
+            confirm_results: ConfirmResults::default(),
             reruns: Reruns::default(),
             flaky_fails: false,
             timeout_fails: false,

@@ -130,6 +130,8 @@ fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> St
     let mut sections = String::new();
     for (name, key) in table["properties"].as_object().unwrap() {
         let description = prose(key["description"].as_str().unwrap_or_default());
+        // Options can be repeated, but keys take a list instead.
+        let description = description.replace(" Can be repeated.", "");
         let form = resolve(schema, key);
         let element = resolve(schema, &form["items"]);
         let (heading, inner) = if form["properties"].is_object() {
@@ -166,7 +168,10 @@ fn kind(form: &Value) -> String {
     let alternatives = ["oneOf", "anyOf", "enum", "type"];
     if let Some(all) = alternatives.iter().find_map(|key| form[key].as_array()) {
         let kinds: Vec<String> = all.iter().map(kind).collect();
-        return kinds.join(" or ");
+        // Replace every "or" but the last with a comma, including those in nested alternatives.
+        let text = kinds.join(" or ");
+        let commas = text.matches(" or ").count().saturating_sub(1);
+        return text.replacen(" or ", ", ", commas);
     }
     let word = [form, &form["const"], &form["type"]]
         .into_iter()

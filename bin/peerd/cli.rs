@@ -66,16 +66,15 @@ pub enum Command {
     },
     /// Print this machine's fingerprint.
     Fingerprint,
-    /// Pair this machine with others: run this on each of them at the same time and compare the
-    /// codes.
+    /// Pair this machine with others. Run this command on each machine at the same time, and
+    /// compare the codes.
     Pair {
-        /// Pair only with this machine, given by name, fingerprint or address. Across networks, it
-        /// must be the address.
+        /// Pair only with this machine, given by name, fingerprint or address. For a machine on
+        /// another network, use its address.
         #[arg(value_name = "HOST")]
         host: Option<String>,
     },
-    /// Trust a machine's key, and the keys which that machine approves. Prompts if the key was
-    /// revoked.
+    /// Trust a machine's key, and any keys that it approves. Prompts if the key was revoked.
     #[command(alias = "trust")]
     Approve {
         /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or
@@ -97,11 +96,11 @@ pub enum Command {
     /// Show everything known about other machines, such as who trusts whom through which keys. Also
     /// works without the daemon.
     Peers(PeersArgs),
-    /// Show the daemon and its peers: which are usable, and how to fix the others.
+    /// Show the status of the daemon and its peers, and how to fix any unusable peers.
     Status(StatusArgs),
-    /// Watch the cluster in this terminal: machines, runs, trust.
+    /// Watch the cluster's machines, runs and trust relationships in the terminal.
     Top,
-    /// Watch the cluster in a browser: print and open a one-time login URL. Enables the page if
+    /// Watch the cluster in a browser. Prints and opens a one-time login URL, enabling the page if
     /// necessary.
     Web(WebArgs),
     /// Check the inputs stored for peers and discard damaged files; exit with code 1 if there are
@@ -116,7 +115,8 @@ pub enum Command {
 /// Options for starting the daemon.
 #[derive(Clone, Debug, Args)]
 pub struct ServeArgs {
-    /// Override a setting of peerd.toml for this start, such as work.jobs=4. May be repeated.
+    /// Override a setting in peerd.toml until the daemon stops, such as work.jobs=4. Can be
+    /// repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<Set>,
 
@@ -169,7 +169,7 @@ pub enum DrainState {
 /// `peerd peers`.
 #[derive(Debug, Args)]
 pub struct PeersArgs {
-    /// Show all untrusted machines, not just 20. Implied by --json.
+    /// Show all untrusted machines, not just the first 20. Implied by --json.
     #[arg(long)]
     pub all: bool,
     /// Print JSON, one object per line.

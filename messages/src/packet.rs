@@ -57,8 +57,8 @@ pub struct WorkPacket {
     /// The blobs that the client can use as bases for differences. A peer only considers the first
     /// [`MAX_BASES`](crate::inputs::MAX_BASES).
     pub bases: Vec<Base>,
-    /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a
-    /// turn.
+    /// Number of tests in the run, as far as it is known. A peer uses it to give short runs
+    /// priority (see `work/sharing.rs` in the daemon).
     pub tests: u64,
     /// When the packet was made, in seconds since 1970; informational.
     pub issued: u64,

@@ -14,7 +14,7 @@ async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() 
     let tree = open(&fixture, 60);
     let cluster = cluster(2).await;
     let mut options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
-    options.confirm_failures = ConfirmResults::All;
+    options.confirm_results = ConfirmResults::All;
     options.exec.baseline = Some(Baseline {
         dir: fixture.path("old").display().to_string(),
         engine: None,

@@ -202,7 +202,7 @@ async fn with_changed_helper(
     let cluster = cluster(2).await;
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions {
-        confirm_failures: ConfirmResults::All,
+        confirm_results: ConfirmResults::All,
         ..options
     };
     let files = Rc::clone(&fixture);
@@ -284,7 +284,7 @@ async fn a_file_that_a_test_writes_is_not_its_input() {
     let hold = fixture.path(".hold");
     let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1])));
     let options = RunOptions {
-        confirm_failures: ConfirmResults::All,
+        confirm_results: ConfirmResults::All,
         ..options
     };
     let ran = Ran::watched(options, &tree, move |event, _| {

@@ -74,7 +74,7 @@ async fn ran(
         liars.push(liar);
     }
     let mut options = options(&fixture.root(), 1, Some(to));
-    options.confirm_failures = confirm;
+    options.confirm_results = confirm;
     Ran::of(options, tree).await
 }
 

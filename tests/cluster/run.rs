@@ -65,7 +65,7 @@ pub fn options(root: &Path, jobs: usize, peers: Option<PeersOptions>) -> RunOpti
             output_cap: 10_000,
             ..ExecSettings::default()
         },
-        confirm_failures: ConfirmResults::Off,
+        confirm_results: ConfirmResults::Off,
         peers: peers.map(|peers| Box::new(peers) as _),
         ..RunOptions::new(root.into(), jobs)
     }

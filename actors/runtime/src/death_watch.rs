@@ -39,4 +39,4 @@ impl<E: From<ActorDied>> Drop for DeathWatch<E> {
 }
 
 /// A type-erased [`DeathWatch`], for an actor that only holds the guard and sends no events.
-pub type Watched = Box<dyn Send>;
+pub type AnyDeathWatch = Box<dyn Send>;

@@ -15,4 +15,4 @@ mod death_watch;
 pub mod rate_limit;
 
 pub use core_actor::{CoreActor, Timed, Timer, has_runtime, reactor_now, run_later};
-pub use death_watch::{ActorDied, DeathWatch, Watched};
+pub use death_watch::{ActorDied, AnyDeathWatch, DeathWatch};

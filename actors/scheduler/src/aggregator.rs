@@ -77,9 +77,9 @@ impl Attempt {
         }
     }
 
-    /// Whether the test fails in the same way on the baseline, and the failure has not been
-    /// tolerated yet.
-    pub fn fails_on_baseline_too(&self) -> bool {
+    /// Whether the baseline comparison is [`Comparison::AlreadyFailing`]. False once it has been
+    /// changed to [`Comparison::Tolerated`].
+    pub fn is_untolerated_baseline_failure(&self) -> bool {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.comparison() == Some(Comparison::AlreadyFailing))
     }
 

@@ -105,7 +105,7 @@ impl SchedulerCore {
             sweeps: Sweeps::default(),
             leases: Leases::default(),
             confirmations: Confirmations::default(),
-            trust: Trust::new(options.confirm_failures),
+            trust: Trust::new(options.confirm_results),
             reruns: RerunQueue::new(options.reruns),
             baseline_ok: BaselineOk::new(options.baseline_ok),
             refusals: Refusals::default(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 /// durations.
 pub struct SchedulerOptions {
     /// Which results of peers are confirmed.
-    pub confirm_failures: ConfirmResults,
+    pub confirm_results: ConfirmResults,
     /// Which tests are rerun.
     pub reruns: Reruns,
     /// Whether failures that also occur on the baseline are tolerated (`--baseline-ok`).
@@ -29,7 +29,7 @@ pub struct SchedulerOptions {
 impl Default for SchedulerOptions {
     fn default() -> Self {
         Self {
-            confirm_failures: ConfirmResults::default(),
+            confirm_results: ConfirmResults::default(),
             reruns: Reruns::default(),
             baseline_ok: false,
             failure_limit: FailureLimit::default(),

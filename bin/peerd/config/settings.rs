@@ -63,8 +63,8 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Local {
         /// A loopback address on which local runners and peerd commands can connect, in addition to
-        /// the socket in the home directory [default: none]. Port 0, here and below, selects any
-        /// free port.
+        /// the socket in the home directory [default: none]. In this and the other addresses, port
+        /// 0 selects any free port.
         #[serde(deserialize_with = "loopback")]
         pub address: Option<SocketAddr>,
     }
@@ -76,7 +76,8 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Status {
-        /// Address on which peers exchange trust statements; falls back to 0.0.0.0 without IPv6.
+        /// Address on which peers exchange trust statements. Falls back to 0.0.0.0 if IPv6 is
+        /// unavailable.
         pub address: SocketAddr,
     }
 }
@@ -89,7 +90,7 @@ options! {
     pub struct Discovery {
         /// Whether to discover peers and be discovered.
         pub enabled: bool,
-        /// The UDP port that all peers of a network use.
+        /// The UDP port for discovery. It must be the same for all peers on a network.
         pub port: NonZeroU16,
         /// The IPv4 multicast group that all peers use.
         #[serde(deserialize_with = "multicast_v4")]
@@ -97,9 +98,11 @@ options! {
         /// The IPv6 multicast group that all peers use.
         #[serde(deserialize_with = "multicast_v6")]
         pub group_v6: Ipv6Addr,
-        /// Names of the network interfaces to use; empty: all that are up and not point-to-point.
+        /// Names of the network interfaces to use. If empty, all interfaces that are up are used,
+        /// except point-to-point ones.
         pub interfaces: Vec<String>,
-        /// Peers that multicast does not reach, as host:port with the UDP port.
+        /// Peers that cannot be reached by multicast. Each is written as host:port, using the
+        /// peer's UDP port.
         pub peers: Vec<HostPort>,
         /// Maximum number of peers to remember.
         pub capacity: NonZeroUsize,
@@ -132,8 +135,8 @@ options! {
         /// The address to listen on; the host must be 127.0.0.1 or ::1.
         #[serde(deserialize_with = "localhost")]
         pub address: SocketAddr,
-        /// The file with the bearer token for /metrics, relative to the home directory; mode 0600,
-        /// created if it is missing.
+        /// The file with the bearer token for /metrics, relative to the home directory. It must
+        /// have mode 0600, and is created if it is missing.
         pub metrics_token: PathBuf,
     }
 }

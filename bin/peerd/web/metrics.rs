@@ -149,7 +149,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
         ];
         all.register(
             "datagrams",
-            "Datagrams that discovery received",
+            "Discovery datagrams received",
             counters("result", &results),
         );
     }

@@ -34,7 +34,7 @@ const OPTIONS: [InertOption; 36] = [
     // V8's run-tests.py.
     inert("--ignition", "", "use --variants=ignition"),
     inert("--ignition-turbofan", "", "use --variants=ignition_turbofan"),
-    inert("--enable-inspector", "", "the suite inspector runs if the build has its shell"),
+    inert("--enable-inspector", "", "the inspector suite runs if the build has its shell"),
     inert("--no-presubmit --nopresubmit", "", "this runner has no presubmit checks"),
     inert("--swarming", "", "-v prints each command"),
     inert("--infra-staging", "", "there is only one runner"),

@@ -119,7 +119,7 @@ options! {
         #[command(flatten)]
         pub executors: ExecutorOptions [group],
 
-        /// Run only the variants stress and default, and skip tests that are slow or may pass or
+        /// Run only the stress and default variants, and skip tests that are slow or may pass or
         /// fail.
         #[arg(long, conflicts_with = "variants", help_heading = heading::V8)]
         pub quickcheck: bool,

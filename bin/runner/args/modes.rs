@@ -17,8 +17,8 @@ options! {
         /// run, unless --max-fail is given.
         #[arg(long, value_name = "N", visible_alias = "repeat", conflicts_with = "random_seed_stress_count")]
         pub stress: Option<NonZeroU32>,
-        /// Run each test N times with a new seed each time, or always with --random-seed if given;
-        /// 0 repeats until the run is stopped.
+        /// Run each test N times, with a new seed each time unless --random-seed is given. A value
+        /// of 0 repeats until the run is stopped.
         #[arg(long, value_name = "N")]
         pub random_seed_stress_count: Option<u32>,
         /// Update expected files that differ from what their tests print, and create missing ones.
@@ -61,14 +61,14 @@ options! {
         #[arg(short, long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
         pub watch: bool,
 
-        /// The change whose related tests should start first with --order=likely: a revision to
-        /// compare the working tree with, or a file with a unified diff [default: uncommitted
-        /// changes, else the last commit].
+        /// With --order=likely, start tests related to this change first. Takes a revision to
+        /// compare the working tree with, or a file containing a unified diff [default: uncommitted
+        /// changes, or the last commit if there are none].
         #[arg(long, value_name = "REV|FILE", help_heading = heading::EXECUTION)]
         pub changes: Option<PathBuf>,
 
-        /// Run each unexpected failure on this earlier engine or build directory too, and report it
-        /// as new, already failing or flaky.
+        /// Rerun unexpected failures on this earlier engine or build directory. Each is reported as
+        /// new, already failing or flaky.
         #[arg(long, value_name = "PATH", help_heading = heading::REPEATS)]
         pub baseline: Option<PathBuf>,
 

@@ -65,14 +65,14 @@ options! {
         #[arg(skip)]
         pub list_timeout: Option<u32> [key_only],
 
-        /// Stop the run after N unexpected results; 0 means never [default: 100; never for test262
-        /// and Node.js].
+        /// Stop the run after N unexpected results; 0 means no limit [default: 100, or no limit for
+        /// test262 and Node.js].
         #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = heading::EXECUTION)]
         #[serde(alias = "exit-after-n-failures")]
         pub max_fail: Option<u64>,
 
-        /// Which tests start first: likely failures, the longest, or those that are listed first.
-        /// With --list, print them in this order [default: likely].
+        /// The order in which to start tests. Also applies to the output of --list [default:
+        /// likely].
         #[arg(long, value_name = "likely|longest|listed", help_heading = heading::EXECUTION)]
         pub order: Option<Order> [clears "no-sorting"],
 
@@ -95,8 +95,8 @@ options! {
         #[arg(long, value_name = "N", help_heading = heading::OUTPUT)]
         pub stacks: Option<u32>,
 
-        /// Rerun tests with unexpected results up to N times. Tests that then pass are flaky
-        /// [default: 0].
+        /// Rerun tests with unexpected results up to N times. Tests that pass on a retry are
+        /// reported as flaky [default: 0].
         #[arg(long, visible_alias = "rerun-failures-count", value_name = "N", help_heading = heading::REPEATS)]
         #[serde(alias = "rerun-failures-count")]
         pub retries: Option<u32>,
@@ -109,11 +109,11 @@ options! {
         #[arg(long, value_name = "fail|pass", help_heading = heading::REPEATS)]
         pub flaky: Option<Flaky>,
 
-        /// Neither use nor record the history of runs. Implies --no-record.
+        /// Do not read or update the run history. Implies --no-record.
         #[arg(long, help_heading = heading::EXECUTION)]
         pub no_history: bool,
 
-        /// Do not record this run for runner runs.
+        /// Do not record this run. It will not appear in 'runner runs'.
         #[arg(long, help_heading = heading::EXECUTION)]
         pub no_record: bool,
 
@@ -123,27 +123,27 @@ options! {
         #[arg(long, help_heading = heading::EXECUTION)]
         pub sandbox: bool [user_only],
 
-        /// Which results from other machines to confirm by rerunning the test, locally or else on a
-        /// second machine [default: auto].
+        /// Which remote results to double-check. The test is rerun locally if possible, and on a
+        /// second machine otherwise [default: auto].
         #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
         /// Write the tests that did not pass to this file, for --expectations. If the run reads
-        /// this file, update it [default FILE: the project's list, which then absorbs the
-        /// expectations of imported lists].
+        /// this file, update it [default FILE: the project's list. Expectations from imported lists
+        /// are merged into it].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
         pub write_expectations: Option<Option<PathBuf>> [typed_only],
 
-        /// On GitHub Actions, print no annotations and write no job summary.
+        /// Disable GitHub Actions annotations and the job summary.
         #[arg(long, help_heading = heading::REPORTS)]
         pub no_github: bool,
 
-        /// Workers that a run starts: by ssh, by Slurm, or by any command.
+        /// Settings for launching workers with ssh, Slurm or a custom command.
         #[arg(skip)]
         pub launch: Option<LaunchTable> [secret table key_only],
 
-        /// A server of the Remote Execution API.
+        /// Settings for connecting to a Remote Execution API server.
         #[arg(skip)]
         pub remote: Option<RemoteTable> [secret table key_only],
 
@@ -220,7 +220,7 @@ pub enum ChangingInputs {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Confirm {
-    /// The first results of each machine, and a sample of the others.
+    /// The first results from each machine, and a sample of the rest.
     Auto,
     /// The same as auto, plus every unexpected result.
     All,

@@ -12,8 +12,7 @@ options! {
     #[derive(Clone, Debug, Default, Args, Deserialize, Serialize)]
     #[serde(rename_all = "kebab-case", default)]
     pub struct TreeArgs {
-        /// Root of the checkout [default: the nearest directory, starting here, that looks like
-        /// one].
+        /// Root of the checkout [default: found by searching upwards from the current directory].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "OnePath")]
         pub root: Option<PathBuf>,

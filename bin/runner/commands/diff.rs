@@ -29,7 +29,8 @@ use crate::runner::args::tree::SandboxArgs;
                   3  no new failures, but a run is incomplete or the runs have different tests"
 )]
 pub(crate) struct Diff {
-    /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].
+    /// Results of the earlier run [default: compare the last two recorded runs, like 'runner runs
+    /// diff'].
     #[arg(requires = "new")]
     old: Option<PathBuf>,
 

@@ -23,7 +23,7 @@ pub fn command() -> Command {
         .name("runner peers")
         .bin_name("runner peers")
         .override_usage("runner peers [OPTIONS] [TESTS]...")
-        .about("Shows which machines a run with these options would use, and why not the others")
+        .about("Shows which machines would be used with these options, and why others would not")
         .after_help(
             "All run options are accepted. Each machine is contacted, but receives no inputs or tests; --slurm submits no job, \
              but the commands of --launch are run.\n\n\

@@ -223,7 +223,7 @@ impl ResolveInputs<'_> {
             path,
             tolerates_failures: control.baseline_ok,
         });
-        let confirm_failures = match settings.confirm_failures {
+        let confirm_results = match settings.confirm_failures {
             // Only this machine has the baseline, so every failure on a peer must be rerun here.
             _ if baseline.is_some() => ConfirmResults::All,
             None | Some(Confirm::Auto) => ConfirmResults::Auto,
@@ -261,9 +261,9 @@ impl ResolveInputs<'_> {
             },
             list_timeout: settings.list_timeout.map(seconds).or(default_list_timeout),
             baseline,
-            confirm_failures,
+            confirm_results,
             // With --watch, a changed engine starts a new run instead.
-            allows_changing_inputs: settings.changing_inputs == Some(ChangingInputs::Allow)
+            allows_engine_changes: settings.changing_inputs == Some(ChangingInputs::Allow)
                 && *mode != Mode::Watch,
             stacks: settings.stacks,
             no_history: settings.no_history,

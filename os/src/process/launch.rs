@@ -19,8 +19,8 @@ use crate::{ReadRoot, THREAD_LIMIT, is_shortage};
 /// A command to start.
 #[derive(Clone, Copy, Debug)]
 pub struct Launch<'a> {
-    /// The program and its arguments. A program without `/` is looked up in the environment's PATH.
-    /// A relative path with `/` is resolved against the root.
+    /// The program and its arguments. A program without `/` is looked up in the launcher's PATH;
+    /// `env` and `unset` do not affect that. A relative path with `/` is resolved against the root.
     pub argv: &'a [OsString],
     /// Variables to add to the run's environment.
     pub env: &'a BTreeMap<String, String>,
@@ -28,7 +28,8 @@ pub struct Launch<'a> {
     pub unset: &'a [String],
     /// The value of the marker variable.
     pub marker: &'a str,
-    /// The tracker for the command's leftover processes, and the lease in its marker. Without it,
+    /// Tracks the processes that the command leaves behind. They are recognised by the lease id in
+    /// `marker`, the value of an environment variable that they inherit. Without a tracker,
     /// [`Output::left_behind`](flotilla_messages::Output::left_behind) stays empty.
     pub orphans: Option<(&'a Orphans, LeaseId)>,
     /// What its standard streams are connected to.
@@ -71,7 +72,8 @@ pub enum Wiring<'a> {
     Pipes,
     /// One pipe for both outputs, which is read as standard output.
     OnePipe,
-    /// Two anonymous files. They are created at this path, which nothing else may use.
+    /// Two temporary files. On Unix, each is created at this path and unlinked at once, so nothing
+    /// else may use the path.
     Files(&'a Path),
     /// A pseudo-terminal with this input. No process group is created for the command: it must
     /// [start a session](crate::process::preparation::PrepareStep::Terminal) itself.
@@ -145,8 +147,10 @@ impl ProcessError {
     }
 
     /// Whether the failure may be specific to this machine, so that another one could start the
-    /// test. That is assumed unless the cause is something that the client sent, such as a file in
-    /// the tree at `root`.
+    /// test. That is assumed unless the cause is the command that the client sent, such as a
+    /// program missing from the tree at `root`. An unreadable stdin file counts as the machine's
+    /// fault, even though it is in the tree. A failure to monitor the process only counts if it is
+    /// a shortage.
     pub fn is_machines_fault(&self, root: &Path) -> bool {
         match self {
             Self::Spawn {
@@ -196,7 +200,8 @@ impl Launcher {
     }
 
     /// Makes the root the working directory of this process, which must not change it again.
-    /// Commands then start faster, and inherit no ignored signal.
+    /// Commands can then be started by `spawn_in_place`, which is faster and resets ignored
+    /// signals.
     ///
     /// # Errors
     /// The root cannot be entered.

@@ -176,7 +176,7 @@ pub struct EntryFile {
     pub entries: Vec<Entry>,
     /// Whether directory names do not need a trailing slash.
     pub allows_bare_directories: bool,
-    /// The test262 features whose tests are skipped.
+    /// Skip tests that use these test262 features.
     pub features: SkippedFeatures,
     /// Pairs of a test262 feature and a flag to pass to its tests.
     pub feature_flags: Vec<(String, String)>,

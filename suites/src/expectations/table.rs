@@ -28,7 +28,7 @@ pub struct Expect {
     /// The tests: names or globs, as on the command line.
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     tests: Option<OneOrMany>,
-    /// The test262 features whose tests are skipped. The outcome must be SKIP.
+    /// Skip tests that use these test262 features. The outcome must be SKIP.
     features: OneOrMany,
     /// The condition under which the table applies, as in status files.
     #[cfg_attr(test, schemars(with = "String"))]

@@ -31,12 +31,14 @@ pub struct UpstreamTest {
     /// An identifier for the code that judges the test's output, unless the runner failed to create
     /// the judge.
     pub judge: Option<String>,
-    /// Node: the name of a function that affects the outcome and matches no known version.
+    /// Node: the name of a function in the upstream runner that decides outcomes, if its code
+    /// matches none of the versions that we reimplement.
     pub unknown_judging: Option<String>,
     /// test262: whether it runs in strict mode.
     #[serde(default)]
     pub strict: bool,
-    /// test262: whether it is the reverse half of a FAIL_PHASE_ONLY test.
+    /// test262: a FAIL_PHASE_ONLY test runs twice; whether this is the run whose outcome is
+    /// inverted.
     #[serde(default)]
     pub reverse: bool,
 }
@@ -107,7 +109,8 @@ pub fn portable_arg(word: &str, root: &Path) -> Arg {
     let Some((before, rest)) = word.split_once(&format!("{}/", root.display())) else {
         return text_arg(word);
     };
-    // Windows runs never use other machines, and the path would be escaped twice.
+    // On Windows the path in `word` is already escaped, and `Arg::Embedded` would escape it again.
+    // Windows runs never use other machines, so keep the text.
     if System::HOST == System::Windows {
         return text_arg(word);
     }

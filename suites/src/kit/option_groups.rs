@@ -14,19 +14,19 @@ option_group! {
     /// root.
     #[command(next_help_heading = heading::TREE)]
     pub struct SuiteOptions {
-        /// Directory that contains the suites [default: test or tests in the root].
+        /// Directory that contains the suites [default: test/ or tests/ in the project root].
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub test_root: Option<PathBuf> [path],
 
-        /// Checkout of test262 to run as the suite test262. A project's runner.toml may only
-        /// specify a checkout inside the project. A checkout in your user runner.toml is used for
-        /// projects that have no other suites.
+        /// Path to a test262 checkout, which is run as the test262 suite. A project's runner.toml
+        /// may only specify a checkout inside the project. A checkout in your user runner.toml is
+        /// used for projects that have no other suites.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub test262: Option<PathBuf> [below_root path],
 
-        /// Checkout of the Web Platform Tests, or a part of one, to run as the suite wpt. A
+        /// Path to a full or partial Web Platform Tests checkout, which is run as the wpt suite. A
         /// project's runner.toml may only specify a checkout inside the project.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
@@ -37,9 +37,9 @@ option_group! {
         #[serde(with = "PathList")]
         pub gtest: Vec<PathBuf> [append path],
 
-        /// For test262 and Node.js: how to run tests on the engine. Either a known kind of engine
-        /// (see runner host list) or a host file that describes one; not a machine name [default:
-        /// detected from the engine's name, else by probing it].
+        /// How to run test262 and Node.js tests on the engine. Takes the name of a built-in host
+        /// (see 'runner host list') or the path to a host file, not a network hostname [default:
+        /// detected from the engine's name, or by probing the engine].
         #[arg(long, value_name = "KIND|FILE")]
         pub host: Option<String> [name_or_path],
 
@@ -88,8 +88,8 @@ option_group! {
         #[arg(long)]
         pub run_skipped: bool [selects],
 
-        /// What to do if a group such as 'default' has suites whose programs are not built. These
-        /// suites are skipped in any case [default: fail].
+        /// What to do if some suites in a group, such as 'default', have not been built. They are
+        /// skipped either way [default: fail].
         #[arg(long, value_name = "fail|skip")]
         pub missing: Option<OnMissing>,
     }
@@ -141,8 +141,7 @@ option_group! {
         #[arg(long)]
         pub novfp3: bool [typed_only],
 
-        /// Also run the tests that status files skip on simulators of other processors, because
-        /// they are slow there.
+        /// Also run tests that status files skip for being too slow on CPU simulators.
         #[arg(long)]
         pub dont_skip_slow_simulator_tests: bool [typed_only],
 
@@ -224,8 +223,8 @@ option_group! {
     /// Options for a Node.js checkout.
     #[command(next_help_heading = heading::NODE)]
     pub struct NodeOptions {
-        /// Run serial tests in parallel, each with a private network. A test that fails this way is
-        /// rerun alone.
+        /// Run serial tests in parallel, each with a private network. If a test fails in its
+        /// private network, it is rerun on its own.
         #[arg(long)]
         pub isolate_network: bool,
 
@@ -233,8 +232,8 @@ option_group! {
         #[arg(long, value_name = "MODE")]
         pub flaky_tests: Option<FlakyTests> [selects],
 
-        /// Also treat tests as marked FLAKY if 'runner history' shows them as flaky. Without
-        /// --flaky-tests, the mode is keep_retrying.
+        /// Treat tests that 'runner history' reports as flaky as if they were marked FLAKY. Changes
+        /// the default for --flaky-tests to keep_retrying.
         #[arg(long)]
         pub flaky_from_history: bool,
 
@@ -242,7 +241,7 @@ option_group! {
         #[arg(long, value_name = "LIST")]
         pub skip_tests: Option<String> [typed_only selects],
 
-        /// One argument for node, before each test's file. Can be repeated.
+        /// An argument to pass to node before the test file. Can be repeated.
         #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
         pub node_args: Vec<String> [append],
 
@@ -321,7 +320,7 @@ option_group! {
         #[arg(long, value_name = "PERCENT", value_parser = percentage)]
         pub warm_check: Option<f64>,
 
-        /// With --warm, a test or a directory of tests to always run in a fresh process. Can be
+        /// With --warm, always run this test or directory of tests in a fresh process. Can be
         /// repeated.
         #[arg(long, value_name = "TEST")]
         pub always_cold: Vec<String> [append],
@@ -423,8 +422,8 @@ pub enum Framework {
     #[default]
     #[value(alias = "default")]
     StandardRunner,
-    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. They may always time out or
-    /// pass, regardless of their expectations.
+    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. Passes and timeouts are always
+    /// accepted, regardless of expectations.
     NumFuzzer,
 }
 
@@ -447,7 +446,7 @@ pub enum FlakyTests {
     /// Treat them like all others.
     #[default]
     Run,
-    /// Skip them, and tests marked SLOW.
+    /// Skip them, along with tests marked SLOW.
     Skip,
     /// Accept any outcome.
     #[value(name = "dontcare")]

@@ -15,7 +15,7 @@ use super::host::{Goal, Host};
 use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
-use super::warm::PROCESS_MARKERS;
+use super::warm::COLD_ONLY_WORDS;
 use crate::kind::{CaseContext, PreparedTest, SourceSkip, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
@@ -78,7 +78,7 @@ impl TestSource {
     /// Creates a test from its source `text`, assuming that the checkout is the root.
     pub fn new(host: &Host, name: &str, file: String, matter: Frontmatter, text: &[u8]) -> Self {
         let mentions = |word: &str| memchr::memmem::find(text, word.as_bytes()).is_some();
-        let needs_process = PROCESS_MARKERS.into_iter().any(mentions)
+        let needs_process = COLD_ONLY_WORDS.into_iter().any(mentions)
             || host.flags(&matter).next().is_some()
             || host
                 .warm
@@ -279,7 +279,7 @@ impl Test262Prepared {
     pub fn texts(host: &Host) -> Vec<&str> {
         host.mentions()
             .chain(IMPORT_MARKERS)
-            .chain(PROCESS_MARKERS)
+            .chain(COLD_ONLY_WORDS)
             .collect()
     }
 

@@ -10,7 +10,7 @@ use super::template::GoalError;
 
 /// Tests that mention any of these never run warm: they make hosts start threads or set engine
 /// flags, compare the main realm with a new one, or keep running after their promise jobs.
-pub const PROCESS_MARKERS: [&str; 9] = [
+pub const COLD_ONLY_WORDS: [&str; 9] = [
     "waitAsync",
     "createRealm",
     "$262.agent",

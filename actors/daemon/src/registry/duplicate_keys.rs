@@ -15,8 +15,8 @@ use crate::status::DuplicateKey;
 /// The maximum number of warnings in the status.
 const MAX_SHOWN: usize = 10;
 
-/// The evidence behind a warning, most urgent first. Each distinct value yields one warning, so the
-/// number of trusted keys bounds the number of warnings.
+/// The evidence behind a warning, most urgent first. One report is stored per distinct value, so
+/// the number of trusted keys bounds the number of reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Evidence {
     OwnKey,
@@ -30,7 +30,7 @@ pub struct DuplicateKeys {
     seen: BTreeMap<Evidence, DuplicateKey>,
     lines: LogRateLimit<Evidence>,
     /// Rate-limits dials per boot number, since anyone can replay this machine's old datagrams.
-    checks: LogRateLimit<u64>,
+    dials: LogRateLimit<u64>,
 }
 
 impl DuplicateKeys {
@@ -53,7 +53,7 @@ impl DuplicateKeys {
     /// Returns whether to dial the sender of a datagram that carries this machine's key, and if so
     /// counts that dial against the rate limit. Only a handshake proves that the key is duplicated.
     pub fn claim_check(&mut self, now: Instant, boot: u64) -> bool {
-        !self.seen.contains_key(&Evidence::OwnKey) && self.checks.pass(now, boot).is_some()
+        !self.seen.contains_key(&Evidence::OwnKey) && self.dials.pass(now, boot).is_some()
     }
 
     /// Forgets all reports about this key, and all reports made by it.

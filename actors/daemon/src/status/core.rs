@@ -835,7 +835,7 @@ impl StatusCore {
         }
     }
 
-    /// Returns the links over which any message may be sent.
+    /// Returns the links to trusted keys that are not closing, whether or not the trust is mutual.
     fn open_links(&self) -> impl Iterator<Item = LinkId> {
         self.links
             .iter()

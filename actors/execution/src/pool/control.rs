@@ -1,90 +1,21 @@
 //! The state that the pool's threads share with the code that stops them.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use flotilla_messages::{
-    Baseline, CaseId, Cases, ExecSettings, OutputViewer, TestCase, Unrunnable,
-};
-use flotilla_os::process::{Launcher, Orphans, PausedProcess, RunId, StopStage, StopSwitch};
+use flotilla_messages::{Baseline, CaseId, Cases, TestCase, Unrunnable};
+use flotilla_os::process::{Orphans, PausedProcess, StopStage, StopSwitch};
 
 use super::budget::Budget;
-use super::client_paths::ClientPaths;
 use super::evidence::OomKills;
-use super::permits::Permits;
 use super::persistent::PersistentProcesses;
 use super::prerequisites::{SetupCommands, SmokeTests};
 use super::services::Services;
-use crate::executor::{LeaseId, LeaseResult};
-
-/// A callback that can amend the result of a test that just finished. It may block.
-pub type Review = Arc<dyn Fn(CaseId, &mut LeaseResult) + Send + Sync>;
-
-/// The settings that all tests of a run share on this machine.
-pub struct Setup {
-    /// The run's ID, used in the marker of its processes.
-    pub run: RunId,
-    /// The directory and environment that commands run in.
-    pub launcher: Launcher,
-    /// The built-in shell's command.
-    pub builtin: Vec<OsString>,
-    /// How the run executes its tests.
-    pub exec: ExecSettings,
-    /// Kills orphaned grandchildren, on systems that support it.
-    pub orphans: Option<Orphans>,
-    /// The directory for files generated for tests. Created on first use.
-    pub scratch: PathBuf,
-    /// The client's paths, if the tests come from another machine. A program missing on this
-    /// machine is then an [`ExecutorError`](LeaseResult::ExecutorError) rather than a failure.
-    pub client: Option<ClientPaths>,
-    /// Called with the reason if an engine cannot run any test. The run should then stop.
-    pub smoke_test_failed: Arc<dyn Fn(String) + Send + Sync>,
-    /// Displays test output live.
-    pub viewer: Option<Arc<dyn OutputViewer>>,
-    /// The permits from this machine's daemon, if tests need them.
-    pub permits: Option<Arc<Permits>>,
-    /// Whether serial tests run in private network namespaces.
-    pub isolates_serial: bool,
-    /// Called on each result before it is sent.
-    pub review: Option<Review>,
-}
-
-impl Setup {
-    /// Creates the setup for a new run, with default settings and no observers.
-    pub fn new(launcher: Launcher, scratch: PathBuf) -> Self {
-        Self {
-            run: RunId::random(),
-            launcher,
-            builtin: Vec::new(),
-            exec: ExecSettings::default(),
-            orphans: None,
-            scratch,
-            client: None,
-            smoke_test_failed: Arc::new(|_| ()),
-            viewer: None,
-            permits: None,
-            isolates_serial: false,
-            review: None,
-        }
-    }
-
-    /// Whether a test runs in a private network namespace. `alone` is
-    /// [`Lease::alone`](crate::executor::Lease::alone).
-    pub(super) fn isolates(&self, case: &TestCase, alone: bool) -> bool {
-        let needs_network = case
-            .process
-            .as_ref()
-            .is_some_and(|process| process.needs_network);
-        // A service would be unreachable from a private network namespace.
-        let shares_network = alone || needs_network || case.service.is_some();
-        case.serial && self.isolates_serial && !shares_network
-    }
-}
+use super::setup::Setup;
+use crate::executor::LeaseId;
 
 /// The shared state of a pool's threads. Can stop them from any thread, even after the pool's actor
 /// has stopped.
@@ -365,7 +296,10 @@ impl LeasedTest {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use flotilla_messages::TestCase;
+    use flotilla_os::process::Launcher;
 
     use super::super::LeasedTest;
     use super::*;

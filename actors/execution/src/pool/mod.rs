@@ -31,11 +31,12 @@ mod prerequisites;
 mod runner;
 mod scratch_dir;
 mod services;
+mod setup;
 mod stacks;
 
 pub use self::baseline::BUILTIN_ENGINE;
 pub use self::client_paths::ClientPaths;
-pub use self::control::{Control, LeasedTest, QueuedTest, Review, Setup};
+pub use self::control::{Control, LeasedTest, QueuedTest};
 pub use self::debugging::{DebuggingError, debug};
 pub use self::evidence::{ExpectedFileError, RunEvidence, expected_output};
 pub use self::launch::{LaunchSite, TestLaunch};
@@ -43,6 +44,7 @@ pub use self::permits::{Permit, Permits};
 pub use self::prerequisites::{SetupError, smoke_test_failure};
 pub use self::runner::{EventSink, ProcessRunner};
 pub use self::scratch_dir::{NAME as COMPILED_NAME, ScratchDir, read_tree_file};
+pub use self::setup::{Review, Setup};
 
 /// An actor that dispatches a run's leases to the pool's threads, which reply directly to the
 /// scheduler.

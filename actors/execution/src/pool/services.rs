@@ -15,9 +15,9 @@ use flotilla_os::process::{
 };
 use flotilla_os::{WriteRoot, lock};
 
-use super::control::Setup;
 use super::once_map::OnceMap;
 use super::prerequisites::output_tail;
+use super::setup::Setup;
 
 /// The interval at which a starting service's ports are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

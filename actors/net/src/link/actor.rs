@@ -280,7 +280,8 @@ impl<M: WireMessage> Link<M> {
         );
         let link = context.address();
         match self.permit.clone() {
-            // A connection that is rejected below stays half-open while it is being closed.
+            // The task holds the permit, so a connection that is refused below still counts against
+            // the quota, and can be evicted, while it closes.
             Some(permit) => actix_rt::spawn(async move {
                 if let Err(end) = permit.until_evicted(pump).await {
                     link.do_send(InboundFrame::Broke(end));
@@ -420,8 +421,9 @@ impl<M: WireMessage> Link<M> {
     }
 
     /// Sends an event to the owner with the unbounded `do_send`. That is safe because each link
-    /// emits only a few events this way, and the owner shares the arbiter or opened the link. Peer
-    /// messages are instead delivered by a handler that waits for the owner.
+    /// emits only a few events this way, and links cannot pile up: the owner either dialled them or
+    /// runs on the thread that accepts them. Peer messages are instead delivered by a handler that
+    /// waits for the owner.
     fn emit(&self, what: LinkEvent<M>) {
         self.owner.do_send(LinkUpdate {
             link: self.id,

@@ -13,7 +13,7 @@ use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
 use flotilla_os::unix_seconds;
 use flotilla_runtime::rate_limit::{LogRateLimit, RateLimit};
-use flotilla_runtime::{Timed, Timer, Watched, reactor_now, run_later};
+use flotilla_runtime::{AnyDeathWatch, Timed, Timer, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
 use super::core::{Input, MAX_TRUSTED, UnlinkedPeer};
@@ -50,7 +50,7 @@ pub struct TrustStore {
     timer: Timer,
     /// Why a record is not on disk.
     unsaved_reason: Option<String>,
-    _watched: Watched,
+    _watched: AnyDeathWatch,
 }
 
 /// A decision, sent to the actors that look for peers or serve them.
@@ -177,7 +177,7 @@ impl TrustStore {
         trusted: TrustedKeys,
         orders: Recipient<TrustOrder>,
         decisions: Vec<Recipient<Decision>>,
-        watched: Watched,
+        watched: AnyDeathWatch,
     ) -> Self {
         Self {
             trust,

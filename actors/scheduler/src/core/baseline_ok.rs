@@ -64,7 +64,7 @@ impl BaselineOk {
     /// Whether this failure would be tolerated once the baseline is accepted, so that there is no
     /// point in rerunning it.
     pub(super) fn covers(&self, attempt: &Attempt) -> bool {
-        self.state != BaselineState::Disabled && attempt.fails_on_baseline_too()
+        self.state != BaselineState::Disabled && attempt.is_untolerated_baseline_failure()
     }
 
     /// Records the baseline's result for a test that passes here.
@@ -104,7 +104,7 @@ impl SchedulerCore {
         mut verdict: PendingVerdict,
         effects: &mut Vec<Effect>,
     ) {
-        if verdict.attempt.fails_on_baseline_too()
+        if verdict.attempt.is_untolerated_baseline_failure()
             && let LeaseResult::Judged(judged) = &mut verdict.attempt.ending
         {
             match self.baseline_ok.state {

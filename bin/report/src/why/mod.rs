@@ -21,9 +21,9 @@ use trail::MachineUsage;
 
 use crate::text::format::{clause, date, seconds};
 
-/// The maximum number of instances shown in detail, and listed at all. `--json` includes every
-/// instance.
+/// The maximum number of groups of agreeing results shown in detail.
 const MAX_DETAILED: usize = 4;
+/// The maximum number of results listed. `--json` includes every result.
 const MAX_NAMED: usize = 20;
 
 /// The run that an answer is about.

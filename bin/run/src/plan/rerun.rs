@@ -203,8 +203,8 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
                 }
             }
             EventKind::RunFinished(end) => {
-                // The log's last lines provide ids for the tests that did not run. The rest are
-                // known only by name.
+                // The log's last lines provide ids for the tests that did not run. Keep only the
+                // in-flight tests for which the log has no id; they are matched by name later.
                 in_flight.retain(|test| cases.stable_id(*test).is_none());
                 unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
                 lists_all_unrun =

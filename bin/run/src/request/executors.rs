@@ -26,8 +26,8 @@ macro_rules! table {
 table! {
     /// Workers that a run starts, or that join it.
     struct LaunchTable {
-        /// Commands that each start `runner worker` and connect to its stdin and stdout, or
-        /// `unix:PATH`.
+        /// Commands that launch workers. Each must start `runner worker` and connect to its stdin
+        /// and stdout. Use `unix:PATH` for a worker that is waiting on a socket.
         commands: Vec<String>,
         /// Directory with builds of runner for other platforms, named like `runner-aarch64-linux`
         /// [default: PREFIX/lib/flotilla, if this program is in PREFIX/bin].
@@ -46,7 +46,7 @@ table! {
     struct JoinTable {
         /// Address and port on which the runner listens for workers [default: none].
         listen: Option<Checked<SocketAddr>>,
-        /// An identifier shared with this run's workers, such as the number of the CI run.
+        /// An identifier shared with this run's workers, such as the CI run number.
         id: Option<String>,
         /// File that contains the secret; must have mode 0600 [default: the variable
         /// FLOTILLA_JOIN_SECRET].
@@ -57,7 +57,7 @@ table! {
 table! {
     /// Workers started over ssh.
     struct SshTable {
-        /// The hosts, each `[USER@]HOST[:PORT][*JOBS]`.
+        /// The hosts to connect to, in the form `[USER@]HOST[:PORT][*JOBS]`.
         hosts: Vec<Checked<SshHost>>,
         /// The program to use in place of ssh [default: ssh].
         program: Option<String>,
@@ -105,7 +105,7 @@ table! {
         ca: Option<PathBuf>,
         /// PEM file with the client's certificate.
         certificate: Option<PathBuf>,
-        /// PEM file with the key of the client's certificate [default: the certificate's file].
+        /// PEM file containing the client's private key [default: the certificate file].
         key: Option<PathBuf>,
         /// Headers to send with every request.
         headers: BTreeMap<String, String>,

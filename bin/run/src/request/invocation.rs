@@ -23,14 +23,14 @@ option_group! {
         #[arg(long, value_name = "N", allow_negative_numbers = true)]
         pub random_seed: Option<i32>,
 
-        /// Timeout for each test in seconds. Slow tests, slow builds and some variants get a
-        /// multiple of it [default: 60; Node.js: 120; test262: 10].
+        /// Timeout for each test in seconds. It is scaled up for slow tests, slow builds and some
+        /// variants [default: 60; Node.js: 120; test262: 10].
         #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         pub timeout: Option<u32>,
 
-        /// Maximum number of bytes to keep from each output stream, half from the start and half
-        /// from the end; 0 keeps everything (on peers: 1.5 MiB). Results always depend on the full
-        /// output [default: 1 MiB].
+        /// Maximum number of bytes to keep from each output stream. Longer output is truncated in
+        /// the middle. Set to 0 to keep everything (up to 1.5 MiB on peers). Results are always
+        /// based on the full output [default: 1 MiB].
         #[arg(long, value_name = "BYTES")]
         pub max_output: Option<usize>,
 
@@ -38,8 +38,8 @@ option_group! {
         #[arg(long, help_heading = heading::SPECIAL_RUNS)]
         pub valgrind: bool [typed_only history],
 
-        /// Directory in which tests create their temporary files [default: NODE_TEST_DIR, else
-        /// TMPDIR].
+        /// Directory in which tests create their temporary files [default: NODE_TEST_DIR, falling
+        /// back to TMPDIR].
         #[arg(long, value_name = "DIR", help_heading = heading::NODE)]
         #[serde(with = "OnePath")]
         pub temp_dir: Option<PathBuf> [below_root path],

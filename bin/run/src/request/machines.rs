@@ -27,8 +27,8 @@ option_group! {
         #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
         pub max_heavy_tests: Option<NonZeroUsize>,
 
-        /// Also run tests on peers, the machines running peerd that trust this one, and report why
-        /// if that is not possible [default on Linux, if peerd is running].
+        /// Distribute tests to peers (machines that run peerd and trust this one). If peers cannot
+        /// be used, report the reason [default on Linux, if peerd is running].
         #[arg(long, overrides_with = "no_network")]
         pub network: bool [clears "no-network"],
 
@@ -36,8 +36,8 @@ option_group! {
         #[arg(long, alias = "nonetwork", conflicts_with = "peer")]
         pub no_network: bool [clears "network"],
 
-        /// Also run tests on this peer, from the start, and on no other peers. The two machines
-        /// must trust each other. Can be repeated.
+        /// Use this peer instead of choosing peers automatically. It is used from the start of the
+        /// run. The two machines must trust each other. Can be repeated.
         #[arg(long, value_name = "HOST[:PORT]")]
         pub peer: Vec<String> [clears "no-network"],
 
@@ -46,8 +46,8 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub local_jobs: Option<usize>,
 
-        /// Use peers only in runs that last longer than this, in seconds [default: as soon as they
-        /// are expected to save time; 0 with --peer or --local-jobs=0].
+        /// Use peers only in runs that last longer than this many seconds [default: as soon as they
+        /// are likely to speed up the run, or 0 with --peer or --local-jobs=0].
         #[arg(long, value_name = "SECONDS")]
         pub network_min_seconds: Option<u32>,
 
@@ -56,18 +56,19 @@ option_group! {
         #[arg(skip)]
         pub peer_timeout: Option<u32> [key_only],
 
-        /// Arguments that make an engine's wrapper script print its version. A machine on which the
-        /// output differs is not used; an empty list disables the check [default: --version].
+        /// Arguments that make an engine's wrapper script print its version. Machines that report a
+        /// different version are skipped. Set this to an empty list to disable the check [default:
+        /// --version].
         #[arg(skip)]
         pub fingerprint_args: Option<Vec<String>> [key_only],
 
-        /// If peers repeatedly go down while they run a test, try that test alone on a peer up to N
-        /// times. After that, it is reported as an infrastructure error [default: 3].
+        /// How many times to retry a test in isolation if peers keep going down while running it.
+        /// After that, it is reported as an infrastructure error [default: 3].
         #[arg(skip)]
         pub infra_retries: Option<u32> [key_only],
 
-        /// With --local-jobs=0, wait this many seconds for a peer to come back when none is left
-        /// [default: 60].
+        /// With --local-jobs=0, how many seconds to wait for a peer to reconnect after all peers
+        /// have been lost [default: 60].
         #[arg(long, value_name = "SECONDS")]
         pub infra_wait: Option<u32>,
 
@@ -147,7 +148,7 @@ options! {
         #[arg(long, value_name = "ADDR:PORT", conflicts_with = "no_network")]
         pub listen: Option<Checked<SocketAddr>>,
 
-        /// Accept only workers with this --join-id, such as the number of the CI run.
+        /// Accept only workers with this --join-id, such as the CI run number.
         #[arg(long, value_name = "ID")]
         pub join_id: Option<String>,
 

@@ -39,26 +39,25 @@ option_group! {
     /// What a run prints.
     #[command(next_help_heading = heading::OUTPUT)]
     pub struct ConsoleOutput {
-        /// How to show progress [default: bar on a terminal, else plain].
+        /// How to show progress [default: bar on a terminal, otherwise plain].
         #[arg(short, long, value_name = "STYLE")]
         pub progress: Option<ProgressStyle>,
 
-        /// Print no header and, unless --progress is given, no progress: only failures and the
-        /// summary.
+        /// Print only failures and the summary. Pass --progress to show progress as well.
         #[arg(short, long, overrides_with = "no_quiet")]
         pub quiet: bool [clears "no-quiet"],
 
-        /// Print the usual output, even if an environment variable would make V8 15.6's runner
-        /// quiet.
+        /// Print the usual output, even if an environment variable enables quiet mode, as in V8
+        /// 15.6's runner.
         #[arg(long)]
         pub no_quiet: bool [clears "quiet"],
 
-        /// Which tests to show the full output of. Without this option, a terminal shows up to ten
-        /// failures and a log up to 100, each with the relevant part of its output.
+        /// When to show a test's full output. By default, only the relevant part is shown, for up
+        /// to 10 failures in a terminal or 100 in a log.
         #[arg(long, value_name = "failed|all|passed|none")]
         pub show_output: Option<ShowOutput>,
 
-        /// Show known failures too, and rank their causes. This does not change the exit code.
+        /// Also show known failures, and rank their causes. This does not change the exit code.
         #[arg(long)]
         pub show_known: bool,
 
@@ -66,12 +65,12 @@ option_group! {
         #[arg(long, value_name = "auto|always|never")]
         pub color: Option<Color>,
 
-        /// Do not read keys during the run, and leave the terminal's settings alone.
+        /// Disable keyboard shortcuts during the run, and leave the terminal settings unchanged.
         #[arg(skip)]
         pub no_input_handler: bool [key_only],
 
-        /// Print where each test runs, why, and where the time goes, as 'runner why' does later.
-        /// Without --progress, the style is plain.
+        /// Explain scheduling decisions and timing during the run. Use 'runner why' to see them
+        /// afterwards. Changes the default for --progress to plain.
         #[arg(long)]
         pub explain: bool,
 
@@ -117,8 +116,8 @@ option_group! {
         #[serde(alias = "junitout", with = "OnePath")]
         pub junit: Option<PathBuf> [below_root],
 
-        /// Name of the test suite in the JUnit report [default: your project's directory name, else
-        /// v8tests].
+        /// Name of the test suite in the JUnit report [default: the project's directory name,
+        /// falling back to v8tests].
         #[arg(long, value_name = "NAME")]
         pub junittestsuite: Option<String>,
 
@@ -127,7 +126,7 @@ option_group! {
         #[serde(with = "OnePath")]
         pub logfile: Option<PathBuf> [below_root],
 
-        /// Number of slowest tests in --time and --json-report [default: 100].
+        /// How many of the slowest tests to list in --time and --json-report [default: 100].
         #[arg(long, value_name = "N")]
         pub slow_tests_cutoff: Option<usize>,
 
@@ -153,9 +152,9 @@ option_group! {
         #[serde(with = "OnePath")]
         pub log_test_schedule: Option<PathBuf> [typed_only],
 
-        /// Write how many tests pass in each directory, feature and edition, or each module of
-        /// Node.js, to this file: a page (.html), a badge (.svg), JSON (.json), or else Markdown.
-        /// Can be repeated.
+        /// Write a conformance report to this file. It counts passing tests by directory, feature
+        /// and edition, or by module for Node.js. The extension selects the format: .html for a
+        /// page, .svg for a badge, .json for JSON, and anything else for Markdown. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
         #[serde(with = "PathList")]
         pub conformance: Vec<PathBuf> [typed_only],
@@ -185,7 +184,7 @@ option_group! {
         #[serde(with = "OnePath")]
         pub events: Option<PathBuf> [typed_only],
 
-        /// Name of this run's configuration in the matrix of 'runner runs merge' [default: its
+        /// Label for this run in the matrix that 'runner runs merge' produces [default: its
         /// platform and build].
         #[arg(long, value_name = "LABEL")]
         pub label: Option<String>,
@@ -196,8 +195,7 @@ option_group! {
         #[serde(with = "OnePath")]
         pub log_system_memory: Option<PathBuf> [typed_only],
 
-        /// Keep the file that the engine runs for each test, with the harness prepended, in this
-        /// directory.
+        /// Save each test to this directory as the engine runs it, with the harness prepended.
         #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
         #[serde(with = "OnePath")]
         pub keep_compiled: Option<PathBuf> [typed_only],

@@ -18,8 +18,8 @@ pub struct Policy {
     pub retries: Option<u32>,
     /// The number of failed tests above which no test is retried.
     pub rerun_failures_max: Option<u64>,
-    /// Whether the run is looking for rare failures. If so, a serial test that fails while others
-    /// are running is not retried alone.
+    /// Whether the run looks for rare failures. Disables what would hide them: warm mode, and
+    /// retrying a failed test with nothing else running.
     pub hunts_flaky_tests: bool,
     /// Whether every test is expected to pass on its first attempt, regardless of its marks.
     pub expects_passes: bool,
@@ -29,7 +29,8 @@ pub struct Policy {
     pub max_fail: Option<u64>,
     /// The order in which tests start.
     pub order: Order,
-    /// The revision or diff file whose related tests are likely to fail.
+    /// A git revision or diff file. Tests related to its changes start first. Defaults to the
+    /// latest change.
     pub changes: Option<PathBuf>,
     /// The timeout for the whole run, measured from its start.
     pub total_timeout: Option<Duration>,
@@ -40,9 +41,9 @@ pub struct Policy {
     /// The earlier build on which failed tests are also run.
     pub baseline: Option<BaselinePolicy>,
     /// Which results from peers are confirmed by a rerun.
-    pub confirm_failures: ConfirmResults,
+    pub confirm_results: ConfirmResults,
     /// Whether the run continues if its engine changes.
-    pub allows_changing_inputs: bool,
+    pub allows_engine_changes: bool,
     /// The number of crashes and hangs for which each machine captures a stack trace.
     pub stacks: Option<u32>,
     /// Whether to ignore all state from earlier runs, both the history and the caches.

@@ -38,27 +38,28 @@ option_group! {
     #[command(next_help_heading = heading::TREE)]
     pub struct Builds {
         /// JavaScript engine to test: builtin, or the name or path of a shell [default: the
-        /// checkout's, else builtin].
+        /// checkout's engine if it has one, otherwise builtin].
         #[arg(long, value_name = "builtin|PATH", display_order = 1)]
         pub shell: Option<String> [name_or_path],
 
-        /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or
-        /// DIR/Release contains node. Separate several with commas [default: out].
+        /// Build directory. For V8, v8_build_config.json must be in DIR or DIR/build. For Node.js,
+        /// node must be in DIR or DIR/Release. Accepts a comma-separated list [default: out].
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub outdir: Option<PathBuf>,
 
-        /// Target architecture. It must match the build; without a build, it selects rules in
-        /// status files. Separate several with commas: each runs in each mode.
+        /// Target architecture. Must match the build. If there is no build, it determines which
+        /// status file rules apply. Pass a comma-separated list to test every combination of
+        /// architecture and mode.
         #[arg(long, value_name = "ARCH")]
         pub arch: Option<String>,
 
-        /// Build mode, debug or release. Without a build, it selects rules in status files.
-        /// Separate several with commas.
+        /// Build mode, debug or release. If there is no build, it determines which status file
+        /// rules apply. Accepts a comma-separated list.
         #[arg(short, long, value_name = "MODE")]
         pub mode: Option<String>,
 
-        /// Architectures with modes, separated by commas, such as x64.release,ia32.debug.
+        /// Comma-separated pairs of architecture and mode, such as x64.release,ia32.debug.
         #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
         pub arch_and_mode: Option<String> [typed_only],
 

@@ -294,11 +294,11 @@ impl Execution<'_> {
                 engines: fixed_engines(products, request),
                 library_path: environment::library_path(request),
                 cache: request.cache_directory().map(|dir| dir.join("engines")),
-                allow_engine_changes: policy.allows_changing_inputs,
+                allow_engine_changes: policy.allows_engine_changes,
             },
 
             exit_after_failures: NonZeroU64::new(policy.max_fail.unwrap_or(default_max_fail)),
-            confirm_failures: policy.confirm_failures,
+            confirm_results: policy.confirm_results,
             reruns: Reruns {
                 count: policy.retries,
                 max_tests: policy.rerun_failures_max.unwrap_or(MAX_RERUN),

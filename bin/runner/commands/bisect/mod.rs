@@ -60,8 +60,8 @@ pub struct BisectArgs {
     #[arg(long, value_name = "REV")]
     good: Option<String>,
 
-    /// Treat a commit as bad however the tests fail. By default, it is skipped if they fail
-    /// differently than they do now.
+    /// Treat a commit as bad if the tests fail in any way. By default, a commit is skipped if they
+    /// fail differently than they do now.
     #[arg(long)]
     any_failure: bool,
 
@@ -69,7 +69,7 @@ pub struct BisectArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 4 * 3600)]
     build_timeout: u32,
 
-    /// Only restore the checkout and its submodules, after a bisection was killed.
+    /// Restore the checkout and its submodules after a bisection was killed, and exit.
     #[arg(long, conflicts_with_all = ["build", "good", "tests"])]
     reset: bool,
 }

@@ -52,8 +52,8 @@ impl<'a> Tester<'a> {
             hunts_flaky_tests: true,
             order: Order::Listed,
             list_timeout: request.policy.list_timeout,
-            confirm_failures: request.policy.confirm_failures,
-            allows_changing_inputs: request.policy.allows_changing_inputs,
+            confirm_results: request.policy.confirm_results,
+            allows_engine_changes: request.policy.allows_engine_changes,
             stacks: request.policy.stacks,
             no_history: request.policy.no_history,
             ..Policy::default()

@@ -23,8 +23,8 @@ pub struct ReportArgs {
     #[arg(long)]
     open: bool,
 
-    /// Show the differences from this run [default: the latest earlier one with the same command
-    /// line, else with the same configuration].
+    /// Show the differences from this run [default: the previous run with the same command line or,
+    /// failing that, the same configuration].
     #[arg(long, value_name = "RUN")]
     against: Option<RunRef>,
 }

@@ -60,7 +60,7 @@ struct RunsCli {
 
 #[derive(Debug, Subcommand)]
 enum RunsCommand {
-    /// List the recorded runs: when, what, where, and their results
+    /// List the recorded runs and their results
     List {
         /// Print a JSON array instead of text.
         #[arg(long)]
@@ -68,7 +68,7 @@ enum RunsCommand {
     },
     /// Show a run again, or write its reports
     Replay(Box<ReplayArgs>),
-    /// Write a run as one HTML page: failures, timeline, slowest tests, changes
+    /// Write an HTML report of a run's failures, timeline, slowest tests and changes
     Report(ReportArgs),
     /// Write the timeline of a run for Perfetto
     Trace(TraceArgs),
@@ -91,7 +91,7 @@ enum RunsCommand {
     },
     /// Merge shards, or the runs of a matrix of configurations, into one recorded run
     Merge {
-        /// Runs of the same commit. Those with the same --label are the shards of one
+        /// Runs of the same commit. Runs with the same --label are treated as shards of one
         /// configuration.
         #[arg(value_name = "RUN", required = true)]
         runs: Vec<RunRef>,

@@ -45,7 +45,7 @@ pub struct ReplayArgs {
     /// [default: failed].
     #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
     show_output: Option<ShowOutput>,
-    /// Show known failures too, and rank their causes.
+    /// Also show known failures, and rank their causes.
     #[arg(long, help_heading = heading::OUTPUT)]
     show_known: bool,
     /// Print only failures and the summary.
@@ -69,7 +69,7 @@ pub struct ReplayArgs {
     /// Write a new list of the tests that did not pass to this file, for --expectations.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     write_expectations: Option<PathBuf>,
-    /// On GitHub Actions, print no annotations and write no job summary.
+    /// Disable GitHub Actions annotations and the job summary.
     #[arg(long, help_heading = heading::REPORTS)]
     no_github: bool,
 }

@@ -31,7 +31,7 @@ use crate::runner::resolve::names_as_text;
 /// The options of `runner why`.
 #[derive(Debug, Parser)]
 pub(crate) struct WhyCommand {
-    /// Explain the machines of a run instead of a test: what each did, or why it was not used.
+    /// Explain what each machine did in a run, or why it was not used.
     #[arg(long)]
     peers: bool,
 

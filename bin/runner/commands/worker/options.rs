@@ -37,7 +37,8 @@ pub struct WorkerCommand {
     #[arg(long, value_name = "work.KEY=VALUE")]
     pub set: Vec<String>,
 
-    /// Wait for one runner at this unix socket instead. It connects with --launch unix:PATH.
+    /// Listen for one runner on this Unix socket instead of using stdin and stdout. The runner
+    /// connects with --launch unix:PATH.
     #[arg(long, value_name = "PATH")]
     pub socket: Option<PathBuf>,
 

@@ -152,11 +152,11 @@ impl V8Test {
             match part {
                 Part::Files => match &prepared.phase_file {
                     Some((at, file)) if !reverse => {
-                        params.extend_from_slice(&prepared.files[..*at]);
+                        params.extend_from_slice(&prepared.args[..*at]);
                         params.push(file.clone());
-                        params.extend_from_slice(&prepared.files[*at..]);
+                        params.extend_from_slice(&prepared.args[*at..]);
                     }
-                    _ => params.extend_from_slice(&prepared.files),
+                    _ => params.extend_from_slice(&prepared.args),
                 },
                 part => {
                     if *part == Part::Extra && keeps_extra_flags {

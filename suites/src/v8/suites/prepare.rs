@@ -51,7 +51,7 @@ pub fn prepare(suite: &V8Suite, test: TestRef<'_>) -> Result<V8TestData, TestErr
 /// Prepares a listed test, whose data is known without reading a source.
 fn listed_test(suite: &V8Suite, test: &ListedTest) -> V8TestData {
     V8TestData {
-        files: test.args.clone(),
+        args: test.args.clone(),
         suite_flags: [test.flags.clone(), owned(suite.rules.flags)].concat(),
         env: owned_pairs(suite.rules.env),
         ..V8TestData::default()
@@ -133,7 +133,7 @@ fn plain(
     let mut env: BTreeMap<_, _> = owned_pairs(rules.env);
     env.extend(found.env.unwrap_or_default());
     Ok(V8TestData {
-        files,
+        args: files,
         source_flags,
         long: meta.long,
         negative: rules.judging == Judging::Promises
@@ -172,9 +172,9 @@ fn embedded(test: &Arg) -> Arg {
 #[derive(Debug, Default)]
 pub struct V8TestData {
     /// The files, and other arguments that take their place on the command line.
-    pub files: Vec<Arg>,
+    pub args: Vec<Arg>,
     /// test262, FAIL_PHASE_ONLY: an extra file for all instances except the reverse one (whose
-    /// outcome is inverted), with its index in [`Self::files`].
+    /// outcome is inverted), with its index in [`Self::args`].
     pub phase_file: Option<(usize, Arg)>,
     /// Flags from the test's source.
     pub source_flags: Vec<String>,

@@ -26,7 +26,7 @@ pub fn strictness(matter: &Fields) -> Strictness {
     }
 }
 
-/// Reads a test's source.
+/// Derives a test's files, flags and expected exception from its frontmatter.
 pub fn test262(
     suite: &V8Suite,
     rules: Test262Rules,
@@ -34,37 +34,37 @@ pub fn test262(
     source: &[u8],
 ) -> Result<V8TestData, SourceError> {
     let matter = frontmatter(source, Quirks::V8)?;
-    let mut files = Vec::new();
+    let mut args = Vec::new();
     if !(rules.raw_has_no_harness && matter.has_flag("raw")) {
-        files.extend_from_slice(&suite.before);
+        args.extend_from_slice(&suite.before);
     }
     if test.name.starts_with("built-ins/Atomics/") {
-        files.push(suite.dir.arg("harness-agent.js"));
+        args.push(suite.dir.arg("harness-agent.js"));
     }
     if matter.has_feature("IsHTMLDDA") {
-        files.push(suite.dir.arg("harness-ishtmldda.js"));
+        args.push(suite.dir.arg("harness-ishtmldda.js"));
     }
     if matter.has_feature("source-phase-imports")
         && let Some(file) = rules.module_source_file
     {
-        files.push(suite.dir.arg(file));
+        args.push(suite.dir.arg(file));
     }
     let phase_file = test
         .outcomes
         .has(Outcomes::FAIL_PHASE_ONLY)
-        .then(|| (files.len(), suite.dir.arg("harness-adapt-donotevaluate.js")));
+        .then(|| (args.len(), suite.dir.arg("harness-adapt-donotevaluate.js")));
     let asynchronous = matter.has_flag("async");
     if asynchronous && let Some(file) = rules.async_file {
-        files.push(suite.dir.arg(file));
+        args.push(suite.dir.arg(file));
     }
-    files.extend(includes(suite, &matter));
+    args.extend(includes(suite, &matter));
     if matter.has_flag("module") {
-        files.push(text_arg("--module"));
+        args.push(text_arg("--module"));
     }
     if rules.no_can_block && matter.has_flag("CanBlockIsFalse") {
-        files.push(text_arg("--no-can-block"));
+        args.push(text_arg("--no-can-block"));
     }
-    files.push(suite.file(test.name, FileKey::unpack(test.key.0)));
+    args.push(suite.file(test.name, FileKey::unpack(test.key.0)));
 
     let mut flags = vec!["--ignore-unhandled-promises".to_string()];
     if matter.negative.is_some() {
@@ -88,7 +88,7 @@ pub fn test262(
 
     let strictness = strictness(&matter);
     Ok(V8TestData {
-        files,
+        args,
         phase_file,
         suite_flags: flags,
         strictness,
@@ -113,26 +113,26 @@ pub fn includes(suite: &V8Suite, matter: &Fields) -> Vec<Arg> {
     matter.includes.iter().map(file).collect()
 }
 
-/// Reads a test's source in a classic tree (V8 5.4 `test/test262/testcfg.py`), where flags are
-/// placed among the files.
+/// Like [`test262`], for a classic tree (V8 5.4 `test/test262/testcfg.py`), where flags are placed
+/// among the files.
 pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result<V8TestData, SourceError> {
     let matter = frontmatter(source, Quirks::V8_CLASSIC)?;
-    let mut files = suite.before.clone();
-    files.extend(includes(suite, &matter));
-    files.push(text_arg("--harmony"));
+    let mut args = suite.before.clone();
+    args.extend(includes(suite, &matter));
+    args.push(text_arg("--harmony"));
     if matter.has_flag("module") {
-        files.push(text_arg("--module"));
+        args.push(text_arg("--module"));
     }
-    files.push(test);
+    args.push(test);
     if matter.negative.is_some() {
-        files.push(text_arg("--throws"));
+        args.push(text_arg("--throws"));
     }
     if matter.includes.iter().any(|include| include == DETACH) {
-        files.push(text_arg("--allow-natives-syntax"));
+        args.push(text_arg("--allow-natives-syntax"));
     }
     let strictness = strictness(&matter);
     Ok(V8TestData {
-        files,
+        args,
         strictness,
         exception: matter.negative.and_then(|negative| negative.kind),
         ..V8TestData::default()

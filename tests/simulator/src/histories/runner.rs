@@ -147,7 +147,7 @@ impl Runner {
             pid: room.pid,
             run,
             scheduler: scheduler::SchedulerCore::new(SchedulerOptions {
-                confirm_failures: plan.confirm,
+                confirm_results: plan.confirm,
                 reruns: Reruns {
                     count: Some(plan.reruns),
                     max_tests: 5,

@@ -10,11 +10,12 @@ use flotilla_judge::RegexCache;
 use flotilla_messages::{Outcome, Service, SetupCommand, TestCase};
 use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker};
 
-use super::control::{Control, Setup};
+use super::control::Control;
 use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::scratch_dir::ScratchDir;
+use super::setup::Setup;
 use crate::executor::{BaselineCheck, Failed, LeaseId, LeaseResult};
 
 /// The grace period between SIGTERM and SIGKILL for a setup command that times out.

@@ -11,10 +11,10 @@ use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongReader, Proce
 
 use super::Attempt;
 use crate::pool::client_paths::Rewriter;
-use crate::pool::control::Setup;
 use crate::pool::launch::{LaunchSite, TestLaunch};
 use crate::pool::persistent::{FORKS_PER_SERVER, SlotProcess, can_fork};
 use crate::pool::scratch_dir::ScratchError;
+use crate::pool::setup::Setup;
 use crate::pool::stacks::StackCollector;
 
 /// The minimum output cap, in bytes, for a judge that needs the whole output. Applies until the

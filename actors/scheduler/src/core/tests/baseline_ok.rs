@@ -9,7 +9,7 @@ use super::*;
 fn run_at(executor: ExecutorId, tests: u64) -> Run {
     let mut run = Run::with(SchedulerOptions {
         baseline_ok: true,
-        confirm_failures: ConfirmResults::All,
+        confirm_results: ConfirmResults::All,
         ..SchedulerOptions::default()
     });
     run.starts_at_once = true;

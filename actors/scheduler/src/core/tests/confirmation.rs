@@ -195,13 +195,13 @@ fn count_confirmed(run: &mut Run, tests: std::ops::Range<u64>, outcome: Outcome)
 
 #[test]
 fn the_first_results_and_a_sample_are_confirmed() {
-    for (confirm_failures, passes, failures) in [
+    for (confirm_results, passes, failures) in [
         (ConfirmResults::Auto, 3 + 2, 20 + 4),
         (ConfirmResults::All, 3 + 2, 40),
         (ConfirmResults::Off, 0, 0),
     ] {
         let mut run = Run::with(SchedulerOptions {
-            confirm_failures,
+            confirm_results,
             ..SchedulerOptions::default()
         });
         run.join(BOB, 1);

@@ -4,9 +4,9 @@ use super::*;
 
 /// Returns a run of two tests, 100 ms after its start. Bob has passed one and has just started the
 /// other as lease 2, and this machine is idle.
-fn one_runs_on_a_peer(confirm_failures: ConfirmResults) -> Run {
+fn one_runs_on_a_peer(confirm_results: ConfirmResults) -> Run {
     let mut run = Run::with(SchedulerOptions {
-        confirm_failures,
+        confirm_results,
         ..SchedulerOptions::default()
     });
     run.join(BOB, 3);

@@ -12,10 +12,10 @@ fn times(count: u32) -> Reruns {
     }
 }
 
-fn with_reruns(reruns: Reruns, confirm_failures: ConfirmResults) -> Run {
+fn with_reruns(reruns: Reruns, confirm_results: ConfirmResults) -> Run {
     Run::with(SchedulerOptions {
         reruns,
-        confirm_failures,
+        confirm_results,
         ..SchedulerOptions::default()
     })
 }
@@ -323,7 +323,7 @@ fn a_test_that_is_mended_before_its_rerun_is_not_flaky() {
 /// many seconds as its last digit says.
 fn with_serial_tests(credits: &[usize], isolates: bool, tests: &[Vec<Entry>]) -> Run {
     let mut run = Run::with(SchedulerOptions {
-        confirm_failures: ConfirmResults::Off,
+        confirm_results: ConfirmResults::Off,
         failure_limit: failure_limit(2),
         expected_duration: Box::new(|test| Some(Duration::from_secs(test % 10))),
         ..SchedulerOptions::default()

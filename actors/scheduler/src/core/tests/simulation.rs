@@ -141,9 +141,9 @@ fn build_of(test: CaseId) -> u32 {
 }
 
 impl World {
-    fn new(confirm_failures: ConfirmResults, reruns: Reruns, failure_limit: FailureLimit) -> Self {
+    fn new(confirm_results: ConfirmResults, reruns: Reruns, failure_limit: FailureLimit) -> Self {
         Self::with(SchedulerOptions {
-            confirm_failures,
+            confirm_results,
             reruns,
             failure_limit,
             ..SchedulerOptions::default()
@@ -670,9 +670,9 @@ proptest! {
 
     #[test]
     fn a_build_that_this_machine_lacks_gets_its_results_from_peers(
-        steps in steps(), confirm_failures in confirm(), reruns in reruns(),
+        steps in steps(), confirm_results in confirm(), reruns in reruns(),
     ) {
-        let mut world = World::with(SchedulerOptions { reruns, confirm_failures, by_build: true, ..SchedulerOptions::default() });
+        let mut world = World::with(SchedulerOptions { reruns, confirm_results, by_build: true, ..SchedulerOptions::default() });
         for step in steps {
             world.step(step);
         }

@@ -394,11 +394,11 @@ bodies! {
     "test_slow" => TestSlow(SlowForm),
     /// An attempt had an unexpected outcome, and the test will run again.
     "test_rerun" => TestRerun(Box<ResultForm>),
-    /// A test has its final result. At most one per key.
+    /// A test finished with its final result. Emitted at most once per `key`.
     "test_finished" => TestFinished(Box<ResultForm>),
     /// A peer's status in the run changed.
     "peer_changed" => PeerChanged(PeerForm),
-    /// Inputs are being sent to a peer. At most one per second for each peer.
+    /// Inputs are being sent to a peer. Emitted at most once per second for each peer.
     "inputs_sent" => InputsSent(SendingForm),
     /// A human-readable message.
     "notice" => Notice(NoticeForm),
@@ -406,9 +406,9 @@ bodies! {
     "run_paused" => RunPaused(EmptyForm),
     /// The run is stopping early, and will not start any more tests.
     "run_stopping" => RunStopping(StopForm),
-    /// A test was skipped. These lines follow all results.
+    /// A test was skipped. Emitted after all test results.
     "test_skipped" => TestSkipped(SkippedForm),
-    /// A listed test has no result. These lines follow all results.
+    /// A listed test has no result. Emitted after all test results.
     "test_not_run" => TestNotRun(NotRunForm),
     /// The run finished. Always the last line, unless the run was killed.
     "run_finished" => RunFinished(EndForm),
