@@ -412,7 +412,7 @@ impl Peers {
         match &input {
             Input::Unusable(why) => self.report_all_idle(why),
             Input::Usable(target) if !self.core.knows(target.key) => {
-                self.report_idle(target, UNNEEDED)
+                self.report_idle(target, UNNEEDED);
             }
             _ => {}
         }

@@ -613,7 +613,7 @@ impl Failures {
             }
             // A damaged engine fails as early as its probe, before any test has a result.
             ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => {
-                self.may_be_damaged = true
+                self.may_be_damaged = true;
             }
             _ => {}
         }

@@ -499,7 +499,7 @@ impl CoreActor for WorkHandler {
                 }
             }
             Effect::OthersWaiting(others) => {
-                self.send_to_sessions(|| session::Input::OthersWaiting(others))
+                self.send_to_sessions(|| session::Input::OthersWaiting(others));
             }
             Effect::RefuseSession(link) => {
                 self.send_to_session(

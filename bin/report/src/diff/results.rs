@@ -244,7 +244,7 @@ impl Results {
                     }
                 }
                 EventKind::RunFinished(end) => {
-                    results.incomplete_because = end.conclusion().incomplete_because()
+                    results.incomplete_because = end.conclusion().incomplete_because();
                 }
                 _ => {}
             }

@@ -136,7 +136,7 @@ fn judge(
         }
         Judge::FileCheck { fails, .. } => *fails = upstream.boolean(MUST_FAIL).or(*fails),
         Judge::Exception { negative, .. } => {
-            *negative = upstream.boolean(INVERTED).unwrap_or(*negative)
+            *negative = upstream.boolean(INVERTED).unwrap_or(*negative);
         }
         _ => {}
     }

@@ -370,7 +370,7 @@ impl Daemon {
                     self.links.insert(LinkId::Dialled(number), socket);
                 }
                 Send { link, message } => {
-                    room.send(self.links[&link], SocketEvent::Status(message))
+                    room.send(self.links[&link], SocketEvent::Status(message));
                 }
                 Close { link, reason } => room.close(self.links[&link], reason),
                 Trust(TrustInput::Statement { from, bytes }) => {

@@ -453,7 +453,7 @@ impl Proxy {
         for effect in effects(|out| self.core.handle(input, out)) {
             match effect {
                 Effect::SendPacket => {
-                    room.send(socket, SocketEvent::Work(packet(room, socket, machine)))
+                    room.send(socket, SocketEvent::Work(packet(room, socket, machine)));
                 }
                 Effect::SendBlobs(_) | Effect::SendAll => {
                     room.send(
