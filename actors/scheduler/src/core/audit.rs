@@ -152,15 +152,23 @@ impl SchedulerCore {
     /// Returns a machine that has reproduced the verdict of an audit convincingly.
     ///
     /// A peer that broke after earning trust would reproduce every false failure. A failure
-    /// therefore needs a second peer if one is available, unless the first has also passed the
-    /// test, which shows that the test is flaky.
+    /// therefore needs a second peer, unless the first has also passed the test, which shows that
+    /// the test is flaky. If no other is available, the audited peer itself counts as the second,
+    /// unless it is discredited.
     fn reproduced_on<'a>(&self, index: Index, audit: &'a Confirmation) -> Option<&'a Place> {
         let agreeing = audit.ballot.places(audit.class);
         let place = *agreeing.last()?;
-        let is_convincing = audit.class == Class::Expected
+        if audit.class == Class::Expected
             || *place == Place::Local
             || agreeing.len() > 1
-            || audit.ballot.has(place, Class::Expected);
+            || audit.ballot.has(place, Class::Expected)
+        {
+            return Some(place);
+        }
+        let is_contradicted = audit.ballot.common_class().is_none();
+        if is_contradicted || self.trust.is_discredited(&audit.peer) {
+            return None;
+        }
         let is_other_auditor = |(id, executor): (_, &Executor)| match &executor.place {
             Place::Peer(peer) if executor.place != *place => {
                 self.can_run(id, executor, index) && self.trust.may_audit(peer, &audit.peer)
@@ -168,8 +176,7 @@ impl SchedulerCore {
             _ => false,
         };
         let is_only_auditor = !self.executors.iter().any(is_other_auditor);
-        let is_contradicted = audit.ballot.common_class().is_none();
-        (is_convincing || (is_only_auditor && !is_contradicted)).then_some(place)
+        is_only_auditor.then_some(place)
     }
 
     /// Handles a verdict that could not be reproduced. If the peer has not been discredited yet,
@@ -178,7 +185,7 @@ impl SchedulerCore {
         let Some(audit) = self.confirmations.open.get(&index) else {
             return;
         };
-        if self.trust.of(&audit.peer).is_discredited() {
+        if self.trust.is_discredited(&audit.peer) {
             self.confirmations.has_failed_audit = true;
         } else if let Some(Confirmation {
             peer,
@@ -205,10 +212,12 @@ impl SchedulerCore {
             return;
         };
         let peer = &most_attempted.peer;
-        let evidence = if let Some(last) = most_attempted.ballot.results.last()
-            && let Some(case) = last.ending.case()
+        let mut results = most_attempted.ballot.results.iter();
+        let differing = results.rfind(|result| Class::of(result) != most_attempted.class);
+        let evidence = if let Some(result) = differing
+            && let Some(case) = result.ending.case()
         {
-            format!("{} has a different result on {}", case.name, last.place)
+            format!("{} has a different result on {}", case.name, result.place)
         } else {
             format!("{} could not be checked", audits.count())
         };

@@ -31,7 +31,7 @@ const MAX_ROUNDS: usize = 2;
 const MAX_SCANNED: usize = 128;
 /// With this many confirmations queued, this machine cannot keep up, so peers help to confirm the
 /// sampled unexpected results.
-const MAX_BACKLOG: usize = 16;
+pub(super) const MAX_BACKLOG: usize = 16;
 
 /// Why a test runs on another machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -450,11 +450,13 @@ impl SchedulerCore {
         let winner = &ballot.results[accepted];
         let class = Class::of(winner);
         self.trust.confirmed_unexpected += u32::from(class == Class::Unexpected);
-        if let Some(&witness) = ballot
-            .places(class)
-            .iter()
-            .find(|place| ***place != winner.place)
-        {
+        // Peers that break together confirm each other's failures. If one of them is discredited
+        // later, this machine must therefore audit the failure, if it can.
+        let needs_local_witness = class != Class::Expected && self.runs_locally(index);
+        let is_witness = |place: &&Place| {
+            **place != winner.place && (**place == Place::Local || !needs_local_witness)
+        };
+        if let Some(witness) = ballot.places(class).into_iter().find(is_witness) {
             self.confirmations.witnesses.insert(index, witness.clone());
         }
         let mut refuted = None;

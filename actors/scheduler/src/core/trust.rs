@@ -146,12 +146,15 @@ impl Trust {
         self.peers.entry(peer.to_owned()).or_default()
     }
 
+    pub(super) fn is_discredited(&self, peer: &str) -> bool {
+        self.get(peer).is_some_and(TrackRecord::is_discredited)
+    }
+
     /// Whether `auditor` may audit the verdicts of `peer`. A discredited peer must not be audited
     /// by an unproven one, which might also fail everything.
     pub(super) fn may_audit(&self, auditor: &str, peer: &str) -> bool {
-        let is_discredited = self.get(peer).is_some_and(TrackRecord::is_discredited);
         let has_passed = self.get(auditor).is_some_and(TrackRecord::has_passed);
-        auditor != peer && (has_passed || !is_discredited)
+        auditor != peer && (has_passed || !self.is_discredited(peer))
     }
 
     /// Returns the peers that [were alone](TrackRecord::was_alone).

@@ -3,6 +3,9 @@
 use flotilla_messages::Captured;
 
 use super::*;
+use crate::core::ballot::Class;
+use crate::core::confirm::MAX_BACKLOG;
+use crate::core::trust::MAX_OVERRULED;
 use crate::options::AUTO_CONFIRMED;
 
 /// Returns a run in which Bob has test 5 as lease 1, and this machine is idle.
@@ -271,6 +274,94 @@ fn a_run_is_invalid_if_such_a_verdict_is_wrong_or_not_checked() {
             .ends_run()
     );
     assert!(is_invalid(&stopped));
+}
+
+/// Finds a test while the `others` have no credit, so that they don't get it.
+fn find_without(run: &mut Run, test: u64, others: &[ExecutorId]) {
+    for &other in others {
+        run.set_credit(other, 0);
+    }
+    run.find(plain([test]));
+    for &other in others {
+        run.set_credit(other, 1);
+    }
+}
+
+/// Answers the leases of these executors until none is left.
+fn finish_all(run: &mut Run, outcomes: &[(ExecutorId, Outcome)]) {
+    let is_busy = |run: &Run, executor| !run.live_leases(executor).is_empty();
+    while let Some(&(executor, outcome)) = outcomes.iter().find(|(id, _)| is_busy(run, *id)) {
+        run.end_oldest(executor, judged(outcome, 100));
+    }
+}
+
+/// Regression: Ada's failure of the test was enough, although she may have broken like Bob.
+#[test]
+fn one_remaining_peer_cannot_vouch_for_a_failure_of_a_discredited_one() {
+    let mut run = Run::new();
+    let eve = ExecutorId(9);
+    run.join(HERE, 0);
+    run.join(ADA, 1);
+    run.join(BOB, 1);
+    run.join_at(Place::Peer("eve".into()), eve, 1);
+    let everywhere = |outcome| [(ADA, outcome), (BOB, outcome), (eve, outcome)];
+    run.find(plain(0..12));
+    finish_all(&mut run, &everywhere(Outcome::Pass));
+    // The last of these failures is not sampled, so it rests on Bob alone.
+    for test in 100..=100 + u64::from(AUTO_CONFIRMED) {
+        find_without(&mut run, test, &[ADA, eve]);
+        finish_all(&mut run, &everywhere(Outcome::Fail));
+    }
+    run.lose(eve);
+    for _ in 0..MAX_OVERRULED {
+        run.core.overrule("bob", &mut Vec::new());
+    }
+    run.handle(Input::AllFound);
+    while !run.all.ends_run() {
+        let audits = run.core.confirmations.open.iter();
+        let mut audited = audits.filter(|(_, audit)| audit.lease.is_some());
+        let is_failure = audited.any(|(_, audit)| audit.class == Class::Unexpected);
+        if is_failure {
+            run.fail(ADA);
+        } else {
+            run.pass(ADA);
+        }
+    }
+    assert!(is_invalid(&run));
+    let notices = run.all.notices();
+    let is_accurate = |notice: &&str| notice.contains("1 could not be checked");
+    assert!(notices.iter().any(is_accurate), "{notices:?}");
+}
+
+#[test]
+fn a_peer_confirms_failures_while_this_machine_is_behind_but_is_no_witness_for_them() {
+    let mut run = Run::new();
+    run.join(BOB, 1);
+    run.join(HERE, 1);
+    count_confirmed(&mut run, 0..3, Outcome::Pass);
+    count_confirmed(&mut run, 10..10 + u64::from(AUTO_CONFIRMED), Outcome::Fail);
+    run.join(ADA, 1);
+    for test in 50..53 {
+        find_without(&mut run, test, &[BOB, HERE]);
+        finish_all(&mut run, &[(ADA, Outcome::Pass), (BOB, Outcome::Pass)]);
+    }
+
+    // This machine answers nothing, so Bob's samples pile up until Ada gets one.
+    let mut test = 100;
+    while run.tests_at(ADA).is_empty() {
+        test += 1;
+        assert!(test < 500, "no sample went to Ada");
+        find_without(&mut run, test, &[ADA, HERE]);
+        run.fail(BOB);
+    }
+    assert_eq!(run.core.confirmations.waiting(), MAX_BACKLOG);
+    assert_eq!(run.fail(ADA).verdicts(), [failed(test).on(BOB)]);
+
+    for _ in 0..MAX_OVERRULED {
+        run.core.overrule("bob", &mut Vec::new());
+    }
+    let mut audited = run.core.confirmations.open.keys();
+    assert!(audited.any(|&index| run.core.table.id(index) == CaseId(test)));
 }
 
 /// Returns a run without local slots whose only test has failed on Ada and passed on Bob.
