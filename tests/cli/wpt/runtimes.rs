@@ -102,6 +102,27 @@ fn a_rejection_that_the_runtime_only_logs_is_an_error_unless_the_file_allows_it(
 }
 
 #[test]
+fn a_known_rejection_hides_no_other_even_in_truncated_output() {
+    let tree = runtime("", "{}");
+    let reject_at = |position: &str| {
+        let noise = "for (let i = 0; i < 300; i++) printErr('x'.repeat(100));";
+        let logs = format!(
+            r"printErr('Unhandled promise rejection.\n  @a.js line 29 > eval:{position}');"
+        );
+        let test = format!("{noise} {logs} {noise} test(() => {{}}, 'good');");
+        tree.file("wpt/url/a.any.js", test);
+    };
+    reject_at("1:10");
+    let record = ["--max-output=1000", "--write-expectations"];
+    says(&tree.subcommand(&record), 0, &[]);
+    let known = ["--max-output=1000", "--expectations=known-failures.txt"];
+    says(&tree.subcommand(&known), 0, &[]);
+
+    reject_at("2:10");
+    says(&tree.subcommand(&known), 1, &["ERROR harness", "rejection"]);
+}
+
+#[test]
 fn a_runtime_without_read_and_exit_skips_what_fetches() {
     let tree = runtime("delete globalThis.quit;", "{}");
     let fetching = "promise_test(async () => (await fetch('a.json')).json(), 'json');";

@@ -10,7 +10,7 @@ use crate::allocations::Allocations;
 use crate::golden::Golden;
 use crate::printed::{CheckResult, Printed, TooLong, Watcher, line_reader};
 use crate::regexes::RegexCache;
-use crate::subtests::{self, Records};
+use crate::subtests::{self, Records, Rejections};
 use crate::test262::HostPatterns;
 use crate::text::quoted;
 use crate::{checks, crash, exception, filecheck, grokdump, node, template, test262};
@@ -38,8 +38,10 @@ pub struct LongStream<'a> {
     expected: &'a [u8],
     stream: Stream,
     watcher: Option<Box<Watcher<'a>>>,
-    /// The subtest records read so far.
+    /// For stdout, the subtest records read so far.
     records: Option<Box<Records>>,
+    /// For stderr, the unhandled rejections read so far.
+    rejections: Option<Rejections>,
 }
 
 impl LongStream<'_> {
@@ -57,6 +59,9 @@ impl LongStream<'_> {
             let new = || Box::new(Records::new(self.judge));
             self.records.get_or_insert_with(new).read(bytes);
         }
+        if self.stream == Stream::Stderr && matches!(self.judge, Judge::Subtests(_)) {
+            self.rejections.get_or_insert_default().read(bytes);
+        }
     }
 }
 
@@ -73,6 +78,7 @@ impl<'a> Judging<'a> {
             stream,
             watcher: None,
             records: None,
+            rejections: None,
         };
         let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
         Self {
@@ -145,7 +151,12 @@ impl<'a> Judging<'a> {
             Some(watched) => records = *watched,
             None => records.read(output.stdout.parts().0),
         }
-        records.read_stderr(&output.stderr);
+        let mut rejections = Rejections::default();
+        match self.stderr.rejections.take() {
+            Some(watched) => rejections = watched,
+            None => rejections.read(&output.stderr.bytes),
+        }
+        records.add_rejections(rejections);
         let (judgement, results) = subtests::judge(records, expected, output.exit, of_process);
         self.subtests = results.map(Box::new);
         judgement

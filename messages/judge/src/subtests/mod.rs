@@ -10,11 +10,13 @@ use flotilla_messages::{
 
 pub use self::driver::{DriverError, check_driver};
 pub(super) use self::records::{Records, remove as remove_records};
+pub(super) use self::rejections::Rejections;
 pub use self::unexpected::{UnexpectedSubtest, unexpected_subtests};
 use crate::judging::{PASS, because};
 
 mod driver;
 mod records;
+mod rejections;
 mod tap;
 mod unexpected;
 
@@ -69,6 +71,7 @@ pub(super) fn judge(
         process,
     };
     subtests.results.extend(records.errors);
+    subtests.results.extend(records.rejections);
     subtests.results.extend(harness);
     compare(&mut subtests, &expected.rules);
     if let Some(reason) = skipped {
@@ -119,7 +122,7 @@ fn conclude_harness(
             // wording must stay stable.
             records.add_error(format!("the runtime ended with {exit} after the tests"));
         }
-        if !records.errors.is_empty() {
+        if !records.errors.is_empty() || !records.rejections.is_empty() {
             return None;
         }
     }

@@ -20,13 +20,14 @@ use flotilla_messages::name::unquote;
 use flotilla_messages::{Captured, Exit, Judge, Service, Subtest, SubtestStatus};
 use memchr::memmem;
 
+use super::rejections::Rejections;
 use super::tap::TapReader;
 
 /// The prefix of the marker in the driver's first line.
 pub(super) const BEGIN: &[u8] = b"Flotilla:Subtests:";
 /// The maximum number of bytes buffered per line. The driver truncates its strings, so a record is
 /// much smaller.
-const MAX_LINE: usize = 1 << 20;
+pub(super) const MAX_LINE: usize = 1 << 20;
 /// The maximum number of subtests per file.
 const MAX_SUBTESTS: usize = 250_000;
 /// The maximum total size of a file's subtest names, in bytes.
@@ -34,13 +35,7 @@ const MAX_NAME_BYTES: usize = 16 << 20;
 /// The maximum total size of a file's subtest messages, in bytes. Later messages are dropped.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The maximum number of distinct uncaught errors.
-const MAX_ERRORS: usize = 100;
-/// How runtimes describe a rejected promise on standard error, in lower case.
-const REJECTIONS: [&str; 3] = [
-    "unhandled rejection",
-    "unhandled promise",
-    "uncaught (in promise)",
-];
+pub(super) const MAX_ERRORS: usize = 100;
 /// The prefixes that identify a number as a server port. Any other number could equal a port by
 /// chance.
 const BEFORE_PORT: [&str; 4] = ["localhost:", "127.0.0.1:", "localhost%3A", "127.0.0.1%3A"];
@@ -54,6 +49,8 @@ pub struct Records {
     pub harness: Option<(SubtestStatus, String)>,
     /// The errors outside any subtest, deduplicated by cause.
     pub errors: Vec<Subtest>,
+    /// The unhandled rejections that the runtime logged to stderr, unknown to the harness.
+    pub rejections: Vec<Subtest>,
     /// Whether a record could not be read, so that results may be missing.
     pub is_damaged: bool,
     /// The reason why the driver skipped the test, if it did.
@@ -105,37 +102,11 @@ impl Records {
         }
     }
 
-    /// Records an error for each unhandled rejection that the runtime logged to stderr, if the
-    /// driver requested that.
-    pub fn read_stderr(&mut self, stderr: &Captured) {
-        if !self.checks_stderr {
-            return;
-        }
-        let text = String::from_utf8_lossy(&stderr.bytes);
-        let mut messages: Vec<&str> = text.lines().filter_map(rejection_in).collect();
-        if stderr.cut() > 0 {
-            messages.push("stderr was truncated, and may have contained unhandled rejections");
-        }
-        if messages.is_empty() {
-            return;
-        }
-
-        // The harness knows nothing of these errors, so its success doesn't account for them.
-        if matches!(self.harness, Some((SubtestStatus::Pass, _))) {
-            self.errors.clear();
-            self.harness = Some((SubtestStatus::Error, super::REJECTION.into()));
-        }
-        // Some runtimes, such as gjs, log the same text for every rejection. Number the repeats, so
-        // that a known rejection doesn't hide a new one.
-        let mut counts: HashMap<Option<String>, u32> = HashMap::new();
-        for message in messages {
-            let mut error = Subtest::harness_error(message.to_owned());
-            let count = counts.entry(error.name.clone()).or_default();
-            *count += 1;
-            if *count > 1 {
-                error.name = error.name.map(|name| format!("{name} ({count})"));
-            }
-            self.push_error(error);
+    /// Adds the rejections from stderr, if the driver requested that.
+    pub fn add_rejections(&mut self, rejections: Rejections) {
+        if self.checks_stderr {
+            self.rejections = rejections.finish();
+            self.exceeds_limits |= self.rejections.len() > MAX_ERRORS;
         }
     }
 
@@ -223,10 +194,7 @@ impl Records {
 
     /// Adds an error outside any subtest, unless one with the same cause exists.
     pub(super) fn add_error(&mut self, message: String) {
-        self.push_error(Subtest::harness_error(message));
-    }
-
-    fn push_error(&mut self, error: Subtest) {
+        let error = Subtest::harness_error(message);
         self.exceeds_limits |= self.errors.len() >= MAX_ERRORS;
         if !self.exceeds_limits && self.errors.iter().all(|earlier| earlier.name != error.name) {
             self.errors.push(error);
@@ -264,11 +232,8 @@ impl Records {
     fn number_duplicates(&mut self) {
         let mut taken = HashSet::new();
         let mut latest: HashMap<String, u32> = HashMap::new();
-        for name in self
-            .subtests
-            .iter_mut()
-            .flat_map(|subtest| &mut subtest.name)
-        {
+        let results = self.subtests.iter_mut().chain(&mut self.rejections);
+        for name in results.flat_map(|result| &mut result.name) {
             let original = name.clone();
             while !taken.insert(name.clone()) {
                 let number = latest.entry(original.clone()).or_insert(1);
@@ -277,14 +242,6 @@ impl Records {
             }
         }
     }
-}
-
-/// Returns the first sentence of a rejection message in a line of stderr. The text before it may
-/// contain a timestamp or process ID.
-fn rejection_in(line: &str) -> Option<&str> {
-    let lower = line.to_ascii_lowercase();
-    let start = REJECTIONS.iter().find_map(|phrase| lower.find(phrase))?;
-    line[start..].split(". ").next()
 }
 
 /// Extracts the marker from the driver's first line.

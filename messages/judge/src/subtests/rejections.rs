@@ -1,0 +1,122 @@
+//! Finds the unhandled rejections that a runtime logs to stderr. Some runtimes, such as gjs, report
+//! them in no other way.
+
+use flotilla_messages::Subtest;
+
+use super::records::{MAX_ERRORS, MAX_LINE};
+
+/// How runtimes describe a rejected promise, in lower case.
+const PHRASES: [&str; 3] = [
+    "unhandled rejection",
+    "unhandled promise",
+    "uncaught (in promise)",
+];
+/// In a SpiderMonkey stack frame, the text before the line and column of a script that the driver
+/// has evaluated.
+const BEFORE_POSITION: &str = " > eval:";
+/// How many stack frames become part of a rejection's name.
+const MAX_FRAMES: usize = 5;
+
+/// The rejections in one process's stderr, as harness errors.
+///
+/// gjs logs the same text for every rejection, followed by the stack that created the promise. The
+/// positions in that stack are added to the error's name, so that a known rejection doesn't hide a
+/// different one.
+#[derive(Debug, Default)]
+pub struct Rejections {
+    /// Stops growing once it exceeds [`MAX_ERRORS`].
+    errors: Vec<Subtest>,
+    /// How many more frames may be added to the last error.
+    frames_left: usize,
+    /// The incomplete line buffered so far.
+    pending: Vec<u8>,
+}
+
+impl Rejections {
+    /// Processes the next bytes of stderr.
+    pub fn read(&mut self, bytes: &[u8]) {
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            self.pending.truncate(MAX_LINE);
+            self.pending.extend_from_slice(piece);
+            if piece.ends_with(b"\n") {
+                let line = std::mem::take(&mut self.pending);
+                self.read_line(String::from_utf8_lossy(&line).trim_end());
+            }
+        }
+    }
+
+    /// Returns the errors. Their names may repeat.
+    pub(super) fn finish(mut self) -> Vec<Subtest> {
+        self.read(b"\n");
+        self.errors
+    }
+
+    fn read_line(&mut self, line: &str) {
+        if self.errors.len() > MAX_ERRORS {
+            return;
+        }
+        if let Some(message) = message_in(line) {
+            self.errors.push(Subtest::harness_error(message.to_owned()));
+            self.frames_left = MAX_FRAMES;
+        } else if self.frames_left > 0
+            && let Some(position) = position_in(line)
+            && let Some(name) = self.errors.last_mut().and_then(|error| error.name.as_mut())
+        {
+            name.push_str(&format!(" @{position}"));
+            self.frames_left -= 1;
+        } else if !line.contains('@') {
+            // The stack has ended. Other frames, such as the driver's, are passed over.
+            self.frames_left = 0;
+        }
+    }
+}
+
+/// Returns the first sentence of a rejection message. The text before it may contain a timestamp or
+/// process ID.
+fn message_in(line: &str) -> Option<&str> {
+    let lower = line.to_ascii_lowercase();
+    let start = PHRASES.iter().find_map(|phrase| lower.find(phrase))?;
+    line[start..].split(". ").next()
+}
+
+/// Returns the position in a stack frame, as `LINE:COLUMN`.
+fn position_in(frame: &str) -> Option<String> {
+    let (_, position) = frame.rsplit_once(BEFORE_POSITION)?;
+    let (line, column) = position.split_once(':')?;
+    let line: u32 = line.parse().ok()?;
+    let column: u32 = column.parse().ok()?;
+    Some(format!("{line}:{column}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// From gjs 1.74, with a shorter message.
+    const GJS: &str = "
+(gjs:23056): Gjs-WARNING **: 21:29:50.403: Unhandled promise rejection. Stack trace of the failed promise:
+  helper@a.js line 29 > eval:98:37
+  @a.js line 29 > eval:99:7
+  evaluate@a.js:29:23
+
+  @a.js line 29 > eval:1:1
+Uncaught (in promise) Error: 12 is odd";
+
+    proptest! {
+        #[test]
+        fn a_rejection_is_named_by_its_message_and_stack(size in 1..200_usize) {
+            let mut rejections = Rejections::default();
+            for piece in GJS.as_bytes().chunks(size) {
+                rejections.read(piece);
+            }
+            let errors = rejections.finish();
+            let names: Vec<_> = errors.iter().filter_map(|error| error.name.as_deref()).collect();
+            prop_assert_eq!(names, [
+                "harness: Unhandled promise rejection @98:37 @99:7",
+                "harness: Uncaught (in promise) Error: N is odd",
+            ]);
+        }
+    }
+}
