@@ -246,6 +246,23 @@ fn a_change_that_is_undone_can_be_had_back() {
 }
 
 #[test]
+fn changes_that_git_cannot_stash_are_saved_one_by_one() {
+    let project = Project::new(&format!("{PLAIN}; put link 1; commit c5"));
+    // git refuses to stash while a file is marked as to be added.
+    let build = "--build=echo edit >notes; ln -sf target link; : >new; git add -N new; false";
+    let ran = project.bisect(&["s/sum", build]);
+    says(
+        &ran,
+        2,
+        &["Cannot stash", "Reverted link, which linked to target."],
+    );
+    let printed = ran.stderr();
+    let (_, about_notes) = printed.split_once("Reverted notes").unwrap();
+    let command = about_notes.split('\'').nth(1).unwrap();
+    assert_eq!(project.script(command), "edit\n");
+}
+
+#[test]
 fn work_that_a_checkout_would_lose_is_refused() {
     for (work, message) in [
         ("echo edit >notes", "\n  notes"),

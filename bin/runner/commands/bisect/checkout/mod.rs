@@ -267,9 +267,9 @@ pub fn reset(repository: &Repository) -> Result<bool, BisectError> {
     let mut did_work = shelf.is_in_use();
     if let Some(start) = bisection_start(repository)? {
         did_work = true;
-        let changes = repository.changes(false)?;
-        let changes = Vec::from_iter(changes.iter().map(|path| repository.top.join(path)));
-        stash(repository, repository, &changes)?;
+        let changed = changed_files(repository)?;
+        let paths: Vec<PathBuf> = changed.into_iter().map(|(path, _)| path).collect();
+        stash(repository, repository, &paths)?;
         let mut mover = Mover::new(repository.top.clone(), repository.top.clone());
         mover.check_out_alone(repository, &start)?;
         repository.run(["bisect", "reset"])?;
@@ -349,7 +349,8 @@ fn stash(
             notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.");
         }
         // git can't stash some states, such as a file that has become a directory.
-        Err(_) => {
+        Err(error) => {
+            notice!("  Cannot stash the changes to {files}: {error}");
             for file in changed {
                 save_file(repository, file)?;
             }
@@ -358,13 +359,16 @@ fn stash(
     Ok(())
 }
 
-/// Saves a file that is about to be reverted as a git object, and tells the user its id.
+/// Saves a file that is about to be reverted as a git object, and tells the user its id. For a
+/// symbolic link, tells the user its target.
 fn save_file(repository: &Repository, file: &Path) -> Result<(), BisectError> {
-    if file.is_file() {
+    let name = shown(repository, file).display();
+    if let Ok(target) = file.read_link() {
+        notice!("  Reverted {name}, which linked to {}.", target.display());
+    } else if file.is_file() {
         let command = ["hash-object", "-w", "--no-filters", "--"].map(OsStr::new);
         let id = repository.text(command.into_iter().chain([file.as_os_str()]))?;
-        let file = shown(repository, file).display();
-        notice!("  Reverted {file}; see 'git show {id}' for the change.");
+        notice!("  Reverted {name}; see 'git show {id}' for the change.");
     }
     Ok(())
 }
