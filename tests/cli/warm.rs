@@ -449,7 +449,12 @@ fn rhino_has_the_same_verdicts_warm() {
 
 /// Returns the sources of quickjs-ng, from the crate of the built-in shell.
 fn quickjs_sources() -> PathBuf {
-    let registries = Path::new(env!("CARGO_HOME")).join("registry/src");
+    // Only rustup sets this variable. A distribution's cargo just uses the default.
+    let cargo_home = match option_env!("CARGO_HOME") {
+        Some(dir) => PathBuf::from(dir),
+        None => std::env::home_dir().unwrap().join(".cargo"),
+    };
+    let registries = cargo_home.join("registry/src");
     let entries = |dir: &Path| {
         fs::read_dir(dir)
             .unwrap()
