@@ -51,7 +51,9 @@ fn add_command(names: &mut BTreeSet<String>, path: &str, command: &Command, of_p
         let longs = arg.get_long().into_iter().chain(aliases);
         spellings.extend(longs.map(|long| format!("--{long}")));
     }
-    let takes_all = of_parent.iter().all(|one| spellings.contains(one));
+    let takes_all = of_parent
+        .iter()
+        .all(|spelling| spellings.contains(spelling));
     names.insert(path.to_owned());
     for spelling in &spellings {
         if !(takes_all && of_parent.contains(spelling)) {

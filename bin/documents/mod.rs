@@ -148,7 +148,7 @@ fn remove_null(schema: &mut Value) {
                 let Some(Value::Array(all)) = object.get_mut(key) else {
                     continue;
                 };
-                all.retain(|one| !is_null(one));
+                all.retain(|choice| !is_null(choice));
                 if let [one] = &all[..] {
                     let one = one.clone();
                     match (key, one) {

@@ -405,9 +405,9 @@ fn trust_tree(cluster: &Cluster, node: &TrustNode, edge: &str, trunk: &str) -> V
 
 fn refused(cluster: &Cluster, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
-    for one in cluster.rejections() {
-        lines.push(one.who.bold() + format!("  {}", one.details).dim());
-        lines.extend(wrapped("  ", &one.why, width));
+    for rejection in cluster.rejections() {
+        lines.push(rejection.who.bold() + format!("  {}", rejection.details).dim());
+        lines.extend(wrapped("  ", &rejection.why, width));
     }
     if lines.is_empty() {
         lines.push(display::NO_REFUSALS.dim().into());

@@ -142,7 +142,9 @@ impl Comparison {
 
     /// The inverse of [`word`](Self::word).
     pub fn from_word(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| one.word() == word)
+        Self::ALL
+            .into_iter()
+            .find(|diagnosis| diagnosis.word() == word)
     }
 }
 

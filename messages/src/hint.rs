@@ -133,13 +133,13 @@ mod tests {
         let signed = hint(&["10.0.0.2"]).sign(&SigningKey::from_bytes(&[1; 32]));
         assert!(signed.verify());
         let changes: [fn(&mut SignedHint); 7] = [
-            |it| it.hint.serial += 1,
-            |it| it.hint.name = MachineName::new("eve"),
-            |it| it.hint.work_port += 1,
-            |it| it.hint.status_port += 1,
-            |it| it.hint.hosts[0] = [10, 0, 0, 3].into(),
-            |it| it.hint.hosts.clear(),
-            |it| it.key = SigningKey::from_bytes(&[2; 32]).verifying_key().to_bytes(),
+            |signed| signed.hint.serial += 1,
+            |signed| signed.hint.name = MachineName::new("eve"),
+            |signed| signed.hint.work_port += 1,
+            |signed| signed.hint.status_port += 1,
+            |signed| signed.hint.hosts[0] = [10, 0, 0, 3].into(),
+            |signed| signed.hint.hosts.clear(),
+            |signed| signed.key = SigningKey::from_bytes(&[2; 32]).verifying_key().to_bytes(),
         ];
         for change in changes {
             let mut forged = signed.clone();

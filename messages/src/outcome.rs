@@ -43,7 +43,9 @@ impl Outcome {
 
     /// The inverse of [`Self::as_str`].
     pub fn named(word: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|one| one.as_str() == word)
+        Self::ALL
+            .into_iter()
+            .find(|outcome| outcome.as_str() == word)
     }
 }
 

@@ -237,7 +237,7 @@ impl Progress {
                 counts.flaky_failures += u64::from(report.fails_as_flaky);
                 let attempts = report
                     .attempts()
-                    .map(|one| (one.outcome, one.place.clone()))
+                    .map(|attempt| (attempt.outcome, attempt.place.clone()))
                     .collect();
                 self.flaky.push(FlakyTest {
                     name: report.name.clone(),

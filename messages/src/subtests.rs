@@ -213,7 +213,9 @@ impl Subtests {
     pub fn size(&self) -> usize {
         /// The overhead per result, excluding its strings.
         const OVERHEAD_PER_RESULT: usize = 64;
-        let size = |one: &Subtest| one.name.as_ref().map_or(0, String::len) + one.message.len();
+        let size = |subtest: &Subtest| {
+            subtest.name.as_ref().map_or(0, String::len) + subtest.message.len()
+        };
         let sizes = self.results.iter().map(size);
         let sizes = sizes.chain(self.missing.iter().map(String::len));
         sizes.map(|size| size + OVERHEAD_PER_RESULT).sum()

@@ -82,7 +82,7 @@ impl ReadRoot {
         let dir = Dir::open_ambient_dir(&real, ambient_authority())?;
         let allowed = allowed
             .into_iter()
-            .flat_map(|one| real.join(one).real_path())
+            .flat_map(|path| real.join(path).real_path())
             .collect();
         Ok(Self {
             fence: Some(Arc::new(Fence { dir, real, allowed })),

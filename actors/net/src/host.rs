@@ -71,8 +71,8 @@ pub fn reachable_at(bound: SocketAddr) -> Vec<SocketAddr> {
     }
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
     let usable = interfaces
-        .filter(|it| !it.is_loopback() && !it.is_link_local())
-        .map(|it| it.ip());
+        .filter(|interface| !interface.is_loopback() && !interface.is_link_local())
+        .map(|interface| interface.ip());
     let mut all: Vec<IpAddr> = usable
         .filter(|ip| ip.is_ipv4() || bound.is_ipv6())
         .collect();

@@ -119,7 +119,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
     let peers = MemberState::ALL.map(|state| {
         (
             state.label(),
-            states.iter().filter(|one| **one == state).count(),
+            states.iter().filter(|other| **other == state).count(),
         )
     });
     all.register("peers", "Trusted peers", gauges("state", &peers));

@@ -44,7 +44,7 @@ pub fn parts(cluster: &Cluster) -> [Markup; 7] {
         html! {
             section #hour {
                 h2.unseen { "Now and in the last hour" }
-                @for one in display::charts(cluster, &members) { (chart(&one, &display::period(cluster))) }
+                @for series in display::charts(cluster, &members) { (chart(&series, &display::period(cluster))) }
             }
         },
         runs(cluster, &members),
@@ -160,7 +160,7 @@ fn runs(cluster: &Cluster, members: &[Member<'_>]) -> Markup {
             } @else {
                 ul {
                     @for member in members {
-                        @for one in member.runs() { (run(&cluster.name(member.key), one)) }
+                        @for member_run in member.runs() { (run(&cluster.name(member.key), member_run)) }
                     }
                 }
             }
@@ -274,7 +274,7 @@ fn refused(cluster: &Cluster) -> Markup {
             } @else {
                 p.muted { "Untrusted machines (names unverified) and recently refused connections." }
                 ul {
-                    @for one in all { li { b { (one.who) } small { (one.details) } p { (with_code(&one.why)) } } }
+                    @for rejection in all { li { b { (rejection.who) } small { (rejection.details) } p { (with_code(&rejection.why)) } } }
                 }
             }
         }

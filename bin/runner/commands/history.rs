@@ -241,8 +241,8 @@ fn as_text(views: &[HistoryView], all: &[(String, Vec<TestHistory>)], limit: usi
             } else if views.len() > 1 {
                 text.push_str(&format!("  {title}:\n"));
             }
-            for one in kept.iter().take(limit) {
-                text.push_str(&format!("  {}\n", line(*view, one)));
+            for entry in kept.iter().take(limit) {
+                text.push_str(&format!("  {}\n", line(*view, entry)));
             }
             if kept.len() > limit {
                 text.push_str(&format!(

@@ -46,7 +46,8 @@ pub(super) fn searched(checks: &Checks, stream: Stream) -> Vec<String> {
 
 /// Validates a pattern. Returns the error message if it is invalid.
 pub fn pattern_problem(pattern: &str) -> Option<String> {
-    compile(pattern, &RegexCache::default()).err()
+    let error = compile(pattern, &RegexCache::default()).err()?;
+    Some(error.to_string())
 }
 
 /// Whether a valid pattern matches every input because it can match the empty string: ``, `^`,
@@ -61,8 +62,13 @@ pub fn matches_anything(pattern: &str) -> bool {
     pattern == "^" || compile(pattern, &RegexCache::default()).is_ok_and(|regex| at_end(&regex))
 }
 
+/// An invalid pattern in a suite's configuration.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", describe(.0))]
+struct PatternError(#[from] regex::Error);
+
 /// Describes why a pattern is invalid.
-fn describe(error: regex::Error) -> String {
+fn describe(error: &regex::Error) -> String {
     if let regex::Error::CompiledTooBig(_) = error {
         return "the regular expression is too large".into();
     }
@@ -72,10 +78,9 @@ fn describe(error: regex::Error) -> String {
     last.strip_prefix("error: ").unwrap_or(last).to_owned()
 }
 
-/// Compiles a pattern in multi-line mode, so that `^` and `$` match at every line. The error is
-/// a message for the user.
-fn compile(pattern: &str, regexes: &RegexCache) -> Result<Arc<Regex>, String> {
-    regexes.get(pattern, Anchors::Lines).map_err(describe)
+/// Compiles a pattern in multi-line mode, so that `^` and `$` match at every line.
+fn compile(pattern: &str, regexes: &RegexCache) -> Result<Arc<Regex>, PatternError> {
+    Ok(regexes.get(pattern, Anchors::Lines)?)
 }
 
 /// Returns the reason for the first failed check, or `None` if all pass. `difference` compares the

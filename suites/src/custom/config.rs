@@ -290,7 +290,10 @@ impl Config {
             CustomKind::GoogleTest { program } => Some(program),
             CustomKind::List { list, .. } => Some(list),
         };
-        let of_overrides = self.overrides.iter().filter_map(|it| it.command.as_ref());
+        let of_overrides = self
+            .overrides
+            .iter()
+            .filter_map(|rule| rule.command.as_ref());
         std::iter::once(&self.command)
             .chain(of_overrides)
             .chain(listing)
@@ -556,8 +559,11 @@ fn check_contradictions(
     let refuse = |value: &Spanned<String>, message| Err(Problem::in_value(value, message));
     if judge.stream == RawStream::Both {
         let patterns = [&judge.stderr, &judge.stderr_not, &judge.skip_stderr];
-        let patterns = patterns.into_iter().flat_map(|it| &it.texts);
-        let comments = judge.comment.iter().filter_map(|it| it.stderr.as_ref());
+        let patterns = patterns.into_iter().flat_map(|patterns| &patterns.texts);
+        let comments = judge
+            .comment
+            .iter()
+            .filter_map(|comment| comment.stderr.as_ref());
         if let Some(value) = patterns.chain(comments).next() {
             return refuse(
                 value,

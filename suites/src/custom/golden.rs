@@ -92,7 +92,9 @@ impl Expansion {
         for piece in &self.0 {
             match piece {
                 Piece::Text(text) => expected.push_str(text),
-                Piece::Group(index) => expected.extend(found.get(*index).map(|it| it.as_str())),
+                Piece::Group(index) => {
+                    expected.extend(found.get(*index).map(|group| group.as_str()))
+                }
                 Piece::LineNumber => expected.push_str(&line_number.to_string()),
             }
         }
@@ -103,7 +105,7 @@ impl Expansion {
 
 /// Splits what follows a `$` into the name of a group and the rest.
 fn split_name(text: &str) -> (&str, &str) {
-    if let Some(braced) = text.strip_prefix('{').and_then(|it| it.split_once('}')) {
+    if let Some(braced) = text.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
         return braced;
     }
     let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -114,7 +116,7 @@ fn split_name(text: &str) -> (&str, &str) {
 fn group(regex: &Regex, name: &str) -> Option<usize> {
     match name.parse() {
         Ok(index) => (index < regex.captures_len()).then_some(index),
-        Err(_) => regex.capture_names().position(|it| it == Some(name)),
+        Err(_) => regex.capture_names().position(|group| group == Some(name)),
     }
 }
 
@@ -137,7 +139,10 @@ pub fn replacements(tables: &[RawReplacement]) -> Result<Vec<Replacement>, Probl
     let mut replacements = Vec::new();
     for RawReplacement { pattern, with } in tables {
         let Expansion(pieces) = Expansion::read(with, &compile(pattern)?)?;
-        if pieces.iter().any(|it| matches!(it, Piece::LineNumber)) {
+        if pieces
+            .iter()
+            .any(|piece| matches!(piece, Piece::LineNumber))
+        {
             return Err(no_group(with, LINE));
         }
         replacements.push(Replacement {

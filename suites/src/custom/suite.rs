@@ -122,7 +122,7 @@ impl CustomSuite {
         let inside = path.strip_prefix(self.test_dir.path()).ok();
         inside
             .and_then(Path::to_slashed)
-            .is_some_and(|it| table.files.is_match(&it))
+            .is_some_and(|path| table.files.is_match(&path))
     }
 
     /// Checks the settings against the files in the tree. `text` is the content of the
@@ -188,9 +188,12 @@ impl CustomSuite {
         if let Some(path) = &self.records.outside {
             return Err(LocalOnly::Argument(path.clone()));
         }
-        let filled = self
-            .commands()
-            .flat_map(|it| it.args.fill(&self.placeholder_values).unwrap_or_default());
+        let filled = self.commands().flat_map(|command| {
+            command
+                .args
+                .fill(&self.placeholder_values)
+                .unwrap_or_default()
+        });
         let of_setups = self.setups.iter().flat_map(|setup| setup.args.clone());
         // The engine is sent to the other machine, but its path is rewritten only where it is the
         // program of a command.

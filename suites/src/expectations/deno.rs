@@ -113,7 +113,7 @@ fn apply(key: &ObjectProp<'_>, entry: &mut Entry, skipped: &mut bool) -> Result<
                 return Ok(false);
             };
             let is_here = *system == std::env::consts::OS
-                && arch.is_none_or(|it| it == std::env::consts::ARCH);
+                && arch.is_none_or(|arch| arch == std::env::consts::ARCH);
             match value {
                 Value::Object(_) if is_here => entry.outcomes = fails,
                 Value::Object(_) => {}
@@ -137,14 +137,14 @@ fn object<'v, 'a>(value: &'v Value<'a>) -> Result<&'v Object<'a>, Problem> {
 fn boolean(value: &Value<'_>) -> Result<bool, Problem> {
     value
         .as_boolean_lit()
-        .map(|it| it.value)
+        .map(|literal| literal.value)
         .ok_or_else(|| expected(value, "true or false"))
 }
 
 fn string(value: &Value<'_>) -> Result<String, Problem> {
     value
         .as_string_lit()
-        .map(|it| it.value.to_string())
+        .map(|literal| literal.value.to_string())
         .ok_or_else(|| expected(value, "a string"))
 }
 
@@ -179,7 +179,7 @@ mod tests {
         );
         assert_eq!(
             all.why(Subject::named("b"), None, false, Outcomes::SKIP)
-                .map(|it| (it.line, it.reason)),
+                .map(|rule| (rule.line, rule.reason)),
             Some((3, Some("no")))
         );
         assert_eq!(all.flags(Subject::named("e"), None, false), ["--x"]);

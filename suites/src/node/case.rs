@@ -537,7 +537,7 @@ impl NodeDirectives {
         let mentions = || {
             ["'node:test'", "\"node:test\"", "`node:test`"]
                 .into_iter()
-                .flat_map(|it| source.match_indices(it))
+                .flat_map(|name| source.match_indices(name))
         };
         let imports = |(at, _)| {
             let before = source[..at].trim_end().trim_end_matches('(');

@@ -218,7 +218,7 @@ fn unquote(text: &str) -> String {
     for piece in pieces {
         let digits = piece
             .split_at_checked(2)
-            .filter(|(digits, _)| digits.bytes().all(|it| it.is_ascii_hexdigit()));
+            .filter(|(digits, _)| digits.bytes().all(|byte| byte.is_ascii_hexdigit()));
         let decoded =
             digits.and_then(|(digits, rest)| Some((u8::from_str_radix(digits, 16).ok()?, rest)));
         let (first, rest) = decoded.unwrap_or((b'%', piece));

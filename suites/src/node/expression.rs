@@ -50,7 +50,7 @@ impl<'a> StatusTokens<'a> {
             let at = offset + text.len() - rest.len();
             let length = match ["&&", "||", "==", "!=", "(", ")", "$", ","]
                 .iter()
-                .find(|it| rest.starts_with(**it))
+                .find(|operator| rest.starts_with(**operator))
             {
                 Some(sign) => sign.len(),
                 None if is_word(first) => rest.find(|c| !is_word(c)).unwrap_or(rest.len()),
@@ -78,10 +78,11 @@ impl<'a> StatusTokens<'a> {
             return self.atom();
         };
         let mut left = self.binary(level + 1)?;
-        while let Some(operator) = operators
-            .iter()
-            .find(|it| self.remaining.last().is_some_and(|(_, next)| next == *it))
-        {
+        while let Some(operator) = operators.iter().find(|operator| {
+            self.remaining
+                .last()
+                .is_some_and(|(_, next)| next == *operator)
+        }) {
             let (at, _) = self.next();
             let right = self.binary(level + 1)?;
             left = StatusExpr {
@@ -226,7 +227,7 @@ impl StatusExpr {
             StatusTerm::Variable(name) => scope
                 .variables
                 .get(&**name)
-                .map(|it| (*it).to_owned())
+                .map(|value| (*value).to_owned())
                 .into_iter()
                 .collect(),
             StatusTerm::Word(word) => match scope.definitions.get(&**word) {
@@ -298,7 +299,7 @@ mod tests {
             StatusExpr::value(text, 0)
                 .unwrap()
                 .words(&scope)
-                .map(|it| Vec::from_iter(it).join(" "))
+                .map(|words| Vec::from_iter(words).join(" "))
         };
         assert_eq!(
             words("SLOW, FAIL if $arch==x64, CRASH if $arch==arm").unwrap(),

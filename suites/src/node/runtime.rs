@@ -116,7 +116,7 @@ impl Runtime {
         let is_shell = |kind: &&str| {
             file_name
                 .strip_prefix(kind)
-                .is_some_and(|it| !it.starts_with(char::is_alphabetic))
+                .is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
         };
         let name = host
             .or_else(|| KINDS.iter().map(|(kind, _)| *kind).find(is_shell))

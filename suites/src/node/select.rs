@@ -123,7 +123,7 @@ fn matching(
     is_listed_upstream: &dyn Fn(&str) -> bool,
 ) -> Option<Vec<Selector>> {
     let is_subsystem = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
-        && !suites.iter().any(|it| it == text);
+        && !suites.iter().any(|suite| suite == text);
     let whole = text.strip_prefix("test/").unwrap_or(text);
     // A test's name may itself end in an extension: Node 18 has a file `...-encrypted.js.js`.
     let path = if test_root.join(format!("{whole}.js")).is_file() {
@@ -160,7 +160,7 @@ fn matching(
             // `a.any.html?variant`, so also try the argument as a literal name.
             let name = whole
                 .strip_prefix(suite.as_str())
-                .and_then(|it| it.strip_prefix('/'));
+                .and_then(|rest| rest.strip_prefix('/'));
             if let Some(name) = name.filter(|name| name.contains('/')) {
                 selectors.push(selector(Pattern::Exact(name.into())));
             }

@@ -293,7 +293,7 @@ mod tests {
         let active = NodeStatus::active(&files, &[("arch", "x64")]).unwrap();
         let found: Vec<_> = active
             .iter()
-            .map(|it| (it.rule.line, it.condition, it.words.join(" ")))
+            .map(|active| (active.rule.line, active.condition, active.words.join(" ")))
             .collect();
         assert_eq!(
             found,

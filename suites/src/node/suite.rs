@@ -175,16 +175,16 @@ impl SuiteKind for Arc<NodeSuite> {
         let suite_dir = run.input_path(self.dir.path(), &self.name)?;
         let below = |dir: &'static str| {
             let names = entries(root, dir)
-                .filter(|it| !it.path().is_symlink())
+                .filter(|entry| !entry.path().is_symlink())
                 .map(|entry| entry.file_name());
             names
                 .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
-                .map(move |it| Path::new(dir).join(it))
+                .map(move |name| Path::new(dir).join(name))
         };
         let is_wanted = |path: &PathBuf| {
             !["deps", "deps/v8", "out"]
                 .iter()
-                .any(|it| path == Path::new(it))
+                .any(|dir| path == Path::new(dir))
                 && !run.options.outdir.starts_with(path)
         };
         let v8_files = V8_FILES

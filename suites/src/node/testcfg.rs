@@ -156,7 +156,7 @@ impl Testcfg {
     fn from_program(lines: &[String]) -> Option<Self> {
         let (class, last, hashes) = PROGRAMS
             .iter()
-            .find(|(_, last, _)| lines.last().is_some_and(|it| it == last))?;
+            .find(|(_, last, _)| lines.last().is_some_and(|line| line == last))?;
         Some(Self {
             class: *class,
             section: last.split('\'').nth(1)?.into(),

@@ -45,7 +45,7 @@ impl NodeTree {
         let unknown_runner = unknown_runner(&options.root);
         let mut run = facts(options)?;
         let tests = &run.options.tests;
-        let runs_default = tests.is_empty() || tests.iter().any(|it| it == DEFAULT);
+        let runs_default = tests.is_empty() || tests.iter().any(|test| test == DEFAULT);
         if unknown_runner.is_some() && runs_default {
             query_default_suites(&mut run);
         }
@@ -99,7 +99,7 @@ impl NodeTree {
             self.run
                 .root()
                 .text(&file)
-                .is_some_and(|it| it.contains("IsFailureOutput"))
+                .is_some_and(|text| text.contains("IsFailureOutput"))
         };
         if !is_exact && (!has_runner || may_judge()) {
             let rules = if has_runner {
@@ -157,7 +157,11 @@ impl NodeTree {
         if !upstream_listing::is_built(&self.run) {
             return Err("that requires a Node binary");
         }
-        if self.checkout.get().is_some_and(|it| !it.runtime.is_node) {
+        if self
+            .checkout
+            .get()
+            .is_some_and(|checkout| !checkout.runtime.is_node)
+        {
             return Err("it supports only Node");
         }
         Ok(upstream_listing::listing_query(&self.run, selectors))

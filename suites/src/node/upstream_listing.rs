@@ -55,12 +55,12 @@ pub fn query(run: &RunFacts) -> RunnerQuery {
 pub fn listing_query(run: &RunFacts, selectors: &[&Selector]) -> RunnerQuery {
     let (asked, others): (Vec<_>, Vec<_>) = suites(run.root(), &run.test_root)
         .into_iter()
-        .partition(|suite| selectors.iter().any(|it| it.suite == *suite));
+        .partition(|suite| selectors.iter().any(|selector| selector.suite == *suite));
     let mut args = vec![others.join(",").into()];
     args.extend(arguments(run));
     for suite in asked {
-        let own = selectors.iter().filter(|it| it.suite == suite);
-        let patterns: Vec<_> = own.map(|it| &it.pattern).collect();
+        let own = selectors.iter().filter(|selector| selector.suite == suite);
+        let patterns: Vec<_> = own.map(|selector| &selector.pattern).collect();
         for name in first_components(&patterns).unwrap_or_else(|| ["*".into()].into()) {
             args.push(format!("test/{suite}/{name}").into());
         }

@@ -74,7 +74,9 @@ impl Narrowing {
         let filters = run.options.filters.clone();
         let variants: Vec<&str> = run.variants.names();
         let suites: Vec<&str> = known.iter().map(String::as_str).collect();
-        let mut by_instance = exclusions.iter().any(|one| one.variation.is_some());
+        let mut by_instance = exclusions
+            .iter()
+            .any(|exclusion| exclusion.variation.is_some());
         for filter in &filters {
             for (predicate, _) in filter.expr.predicates() {
                 let unknown = match &predicate.property {
@@ -108,24 +110,26 @@ impl Narrowing {
     /// (stress)` means the test `s/a` in that variant, and only means a test literally called `a
     /// (stress)` if there is no such variant. `variants` are the selected variants.
     pub fn prefer_printed_names(&mut self, suites: &[Suite], variants: &[&str]) {
-        let is_printed = |one: &&Exclusion| {
-            let Pattern::Exact(name) = &one.selector.pattern else {
+        let is_printed = |exclusion: &&Exclusion| {
+            let Pattern::Exact(name) = &exclusion.selector.pattern else {
                 return false;
             };
-            one.variant()
+            exclusion
+                .variant()
                 .is_some_and(|variant| variants.contains(&variant))
                 && suites
                     .iter()
-                    .any(|suite| suite.name == one.selector.suite && suite.has_test(name))
+                    .any(|suite| suite.name == exclusion.selector.suite && suite.has_test(name))
         };
         let printed = self
             .exclusions
             .iter()
             .filter(is_printed)
-            .map(|one| one.selector.text.clone());
+            .map(|exclusion| exclusion.selector.text.clone());
         let printed: BTreeSet<String> = printed.collect();
-        self.exclusions
-            .retain(|one| one.variation.is_some() || !printed.contains(&one.selector.text));
+        self.exclusions.retain(|exclusion| {
+            exclusion.variation.is_some() || !printed.contains(&exclusion.selector.text)
+        });
     }
 
     /// Whether neither option was given.
@@ -136,10 +140,10 @@ impl Narrowing {
     /// Returns whether any test in a suite may remain. If not, records the suite as dropped, and it
     /// need not be opened.
     pub fn keep_or_drop_suite(&mut self, suite: &str) -> bool {
-        let is_whole = |one: &Exclusion| {
-            one.variation.is_none()
-                && one.selector.suite == suite
-                && one.selector.pattern == Pattern::All
+        let is_whole = |exclusion: &Exclusion| {
+            exclusion.variation.is_none()
+                && exclusion.selector.suite == suite
+                && exclusion.selector.pattern == Pattern::All
         };
         let excluded = self.exclusions.iter().any(is_whole);
         let has = |property: &TestProperty| match property {
@@ -369,7 +373,7 @@ impl Tree {
         let mut idle = Vec::new();
         let texts: BTreeSet<&str> = exclusions
             .iter()
-            .map(|one| one.selector.text.as_str())
+            .map(|exclusion| exclusion.selector.text.as_str())
             .collect();
         for text in texts {
             let of_text: Vec<(usize, &Exclusion)> = exclusions
@@ -396,7 +400,7 @@ impl Tree {
         let mut texts = Vec::new();
         if let Some(suite) = self.suite(suite) {
             suite.filter.matches(test, |i| {
-                texts.extend(self.selectors.get(i).map(|one| one.text.as_str()));
+                texts.extend(self.selectors.get(i).map(|selector| selector.text.as_str()));
             });
         }
         texts
@@ -425,7 +429,7 @@ impl Tree {
         let filter = NameFilter::new(
             selectors
                 .iter()
-                .filter(|one| one.suite == suite)
+                .filter(|selector| selector.suite == suite)
                 .enumerate(),
         );
         names.iter().any(|name| filter.matches(name, |_| ()))

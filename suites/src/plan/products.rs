@@ -308,7 +308,7 @@ impl Products {
                 break;
             }
             let here = tree.unmatched();
-            unmatched.retain(|one| here.iter().any(|other| other.selector == one.selector));
+            unmatched.retain(|entry| here.iter().any(|other| other.selector == entry.selector));
         }
         unmatched
     }
@@ -324,16 +324,17 @@ impl Products {
         let (mut unmatched, mut idle) = self.first().ineffective_exclusions();
         for tree in self.trees().skip(1) {
             let (unmatched_here, idle_here) = tree.ineffective_exclusions();
-            let is_unmatched = |text: &str| unmatched_here.iter().any(|one| one.selector == text);
+            let is_unmatched =
+                |text: &str| unmatched_here.iter().any(|entry| entry.selector == text);
             // An argument that matches a test in any build is not a mistake, so it moves from the
             // first list to the second.
             idle.extend(
                 unmatched
                     .iter()
-                    .map(|one| one.selector.clone())
+                    .map(|entry| entry.selector.clone())
                     .filter(|text| idle_here.contains(text)),
             );
-            unmatched.retain(|one| is_unmatched(&one.selector));
+            unmatched.retain(|entry| is_unmatched(&entry.selector));
             // An argument that is in neither of this build's lists has excluded one of its tests.
             idle.retain(|text| idle_here.contains(text) || is_unmatched(text));
         }

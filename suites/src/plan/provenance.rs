@@ -406,7 +406,7 @@ impl Explainer<'_> {
             .variants
             .iter()
             .take(tree.selected_variant_count)
-            .any(|one| one.name == variant);
+            .any(|selected| selected.name == variant);
         let asked = tree
             .run
             .variants
@@ -417,7 +417,7 @@ impl Explainer<'_> {
                 "the upstream runner lists no test with exactly this name"
             }
             true => "a predictable build cannot check it",
-            false if asked.iter().any(|one| one.name == variant) => {
+            false if asked.iter().any(|requested| requested.name == variant) => {
                 "this build runs only the default variant"
             }
             false => "not selected by --variants",

@@ -376,7 +376,7 @@ impl Suite {
         let mut from_status = self.status.base.outcomes(name);
         if self
             .upstream_instances(name, key)
-            .is_some_and(|it| !it.is_empty())
+            .is_some_and(|instances| !instances.is_empty())
         {
             from_status.remove(Outcomes::SKIP);
         }

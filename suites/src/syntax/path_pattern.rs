@@ -93,10 +93,11 @@ impl PathPattern {
     /// shorter pattern matches everything below it.
     pub fn matches_name(&self, name: &str) -> bool {
         let mut components = name.split('/');
-        self.0
-            .iter()
-            .skip(1)
-            .all(|pattern| components.next().is_some_and(|it| pattern.matches(it)))
+        self.0.iter().skip(1).all(|pattern| {
+            components
+                .next()
+                .is_some_and(|component| pattern.matches(component))
+        })
     }
 
     /// Whether the pattern matches every name in a matching suite.

@@ -323,7 +323,7 @@ impl Host {
         let mut problems = host
             .reasons
             .iter()
-            .filter_map(|it| flotilla_judge::pattern_problem(it));
+            .filter_map(|pattern| flotilla_judge::pattern_problem(pattern));
         if let Some(why) = problems.next() {
             return Err(content_error(
                 name,

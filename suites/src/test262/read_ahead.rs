@@ -209,7 +209,7 @@ fn encode(matter: &Frontmatter, found: &str) -> Option<String> {
     } = matter;
     let negative = negative
         .as_ref()
-        .map(|it| format!("{}{ITEM}{}", it.phase, it.kind));
+        .map(|negative| format!("{}{ITEM}{}", negative.phase, negative.kind));
     let lists = [flags, features, includes]
         .map(|list| list.join(ITEM))
         .join("\t");

@@ -122,7 +122,10 @@ fn known_code(tree: &V8Tree, config: &Path) -> Option<KnownCode> {
     }
     Some(KnownCode {
         table: include_str!("known_code.txt"),
-        version: tree.detected.version.map(|it| (it.major, it.minor)),
+        version: tree
+            .detected
+            .version
+            .map(|version| (version.major, version.minor)),
     })
 }
 

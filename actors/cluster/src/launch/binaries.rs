@@ -41,7 +41,7 @@ pub(super) fn platform(uname: &str) -> String {
     let (system, machine) = uname.split_once(' ').unwrap_or(("", uname));
     let letters = machine.chars().chain(['-']).chain(system.chars()).take(64);
     letters
-        .filter(|it| it.is_ascii_alphanumeric() || "-_".contains(*it))
+        .filter(|letter| letter.is_ascii_alphanumeric() || "-_".contains(*letter))
         .collect::<String>()
         .to_lowercase()
 }
@@ -97,8 +97,15 @@ impl Binaries {
             .flat_map(std::fs::read_dir)
             .flatten()
             .flatten();
-        let named = entries
-            .filter_map(|it| Some(it.file_name().to_str()?.strip_prefix("runner-")?.to_owned()));
+        let named = entries.filter_map(|entry| {
+            Some(
+                entry
+                    .file_name()
+                    .to_str()?
+                    .strip_prefix("runner-")?
+                    .to_owned(),
+            )
+        });
         let own = own_platform();
         named
             .filter(|platform| *platform != own)

@@ -193,8 +193,8 @@ pub(super) fn last_lines(text: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(text);
     let lines: Vec<&str> = text
         .lines()
-        .map(|it| it.trim().trim_end_matches('.'))
-        .filter(|it| !it.is_empty())
+        .map(|line| line.trim().trim_end_matches('.'))
+        .filter(|line| !line.is_empty())
         .collect();
     (!lines.is_empty()).then(|| {
         untrusted_text(

@@ -248,7 +248,7 @@ fn texts_of(checks: &Checks) -> impl Iterator<Item = &String> {
     let replacements = checks
         .replacements
         .iter()
-        .flat_map(|it| [&it.pattern, &it.with]);
+        .flat_map(|replacement| [&replacement.pattern, &replacement.with]);
     let inline = checks.inline.stdout.iter().chain(&checks.inline.stderr);
     patterns
         .into_iter()

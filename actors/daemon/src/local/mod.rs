@@ -335,8 +335,12 @@ impl LocalHandler {
     ) -> Overview {
         // The Local port listens on its unix socket first, and then on TCP if that is configured.
         let mut listening = self.listening.iter();
-        let socket = listening.next().map(|it| port_view("Local", it));
-        let tcp = listening.next().map(|it| port_view("Local TCP", it));
+        let socket = listening
+            .next()
+            .map(|listener| port_view("Local", listener));
+        let tcp = listening
+            .next()
+            .map(|listener| port_view("Local TCP", listener));
         let ports = [socket, work, status, tcp];
         let mut warnings = self.info.warnings.clone();
         warnings.extend(snapshot.trust_snapshot.unsaved_reason);

@@ -67,7 +67,7 @@ impl OwnHint {
         hosts.extend(
             self.interfaces
                 .iter()
-                .filter(|it| !self.seen_at.contains(it)),
+                .filter(|address| !self.seen_at.contains(address)),
         );
         hosts.truncate(MAX_HOSTS);
         if hosts == self.signed.hint.hosts {

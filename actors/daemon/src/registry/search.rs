@@ -83,7 +83,10 @@ impl Search {
         if !self.trusts(key) {
             return;
         }
-        let is_dialled = self.missing.get(&key).is_some_and(|it| it.due.is_none());
+        let is_dialled = self
+            .missing
+            .get(&key)
+            .is_some_and(|search| search.due.is_none());
         let due = (!is_dialled).then_some(now);
         self.missing.insert(key, Attempts { due, failures: 0 });
     }
@@ -106,7 +109,7 @@ impl Search {
         if !self.trusts(key) {
             return;
         }
-        let failures = self.missing.get(&key).map_or(0, |it| it.failures);
+        let failures = self.missing.get(&key).map_or(0, |search| search.failures);
         let pause = INITIAL_BACKOFF.saturating_mul(1 << failures.min(16));
         let attempts = Attempts {
             due: Some(now + pause.min(MAX_BACKOFF)),
@@ -117,7 +120,10 @@ impl Search {
 
     /// Returns the number of dials in progress.
     pub fn count_dials(&self) -> usize {
-        self.missing.values().filter(|it| it.due.is_none()).count()
+        self.missing
+            .values()
+            .filter(|search| search.due.is_none())
+            .count()
     }
 
     /// Returns the peers whose backoff has expired, longest waiting first.

@@ -506,7 +506,9 @@ impl InputStore {
         let (job, store, _) = self.job(id)?;
         let mut found = Vec::new();
         for Base { digest, size } in offered.iter().take(MAX_BASES) {
-            let is_here = store.locate(digest).is_some_and(|it| it.size() == *size);
+            let is_here = store
+                .locate(digest)
+                .is_some_and(|stored| stored.size() == *size);
             if is_here && *size <= MAX_PATCHED_SIZE {
                 found.push(*digest);
             }

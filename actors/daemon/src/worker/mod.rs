@@ -276,7 +276,7 @@ async fn lock_partition(store: &Path) -> io::Result<(PathBuf, File)> {
 fn claim_sweep(lock: &File) -> bool {
     let age = lock
         .metadata()
-        .and_then(|it| it.modified())
+        .and_then(|metadata| metadata.modified())
         .ok()
         .and_then(|then| then.elapsed().ok());
     age.is_none_or(|age| age > SWEEP_EVERY) && lock.set_modified(SystemTime::now()).is_ok()

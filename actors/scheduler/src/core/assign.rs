@@ -85,8 +85,8 @@ impl SchedulerCore {
             return Some(Supply::Plenty);
         }
         let rates = all()
-            .filter(|one| one.is_usable())
-            .map(|one| one.rate(now, self.typical.seconds()));
+            .filter(|executor| executor.is_usable())
+            .map(|executor| executor.rate(now, self.typical.seconds()));
         let total_rate = *self.sweeps.rate.get_or_insert_with(|| rates.sum());
         let left = (waiting + self.reruns.waiting() + self.leases.live()) as f64;
         Some(Supply::Short { left, total_rate })

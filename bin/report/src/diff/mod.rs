@@ -158,7 +158,7 @@ impl Difference {
             |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
         self.still_failing
             .iter()
-            .filter(|one| is_expected(&one.now))
+            .filter(|test| is_expected(&test.now))
             .count()
     }
 }
@@ -273,7 +273,7 @@ impl Difference {
         let failing_differently: Vec<&ChangedTest> = self
             .still_failing
             .iter()
-            .filter(|one| one.before != one.now)
+            .filter(|test| test.before != test.now)
             .collect();
         let tail = if failing_differently.is_empty() {
             "."
@@ -366,7 +366,7 @@ mod tests {
     /// Returns a list as `name: before, now`.
     fn shown(list: &[ChangedTest]) -> Vec<String> {
         list.iter()
-            .map(|one| format!("{}: {}, {}", one.test.name, one.before, one.now))
+            .map(|changed| format!("{}: {}, {}", changed.test.name, changed.before, changed.now))
             .collect()
     }
 
@@ -460,11 +460,11 @@ mod tests {
             let there = Difference::between(&old, &new);
             let back = Difference::between(&new, &old);
             let failing_now = |one: &&ChangedTest| one.before == "not run";
-            let failing = back.newly_failing.iter().filter(failing_now).map(|one| one.test.clone());
+            let failing = back.newly_failing.iter().filter(failing_now).map(|changed| changed.test.clone());
             let mut new: Vec<NamedTest> = back.new_tests.iter().cloned().chain(failing).collect();
             new.sort();
             prop_assert_eq!(&new, &there.not_run_any_more);
-            let failing = |list: &[ChangedTest]| list.iter().filter(|one| one.before != "not run").count();
+            let failing = |list: &[ChangedTest]| list.iter().filter(|changed| changed.before != "not run").count();
             prop_assert_eq!(failing(&there.newly_failing), back.newly_passing.len());
             prop_assert_eq!(there.expected_now.len(), back.not_expected_any_more.len());
         }

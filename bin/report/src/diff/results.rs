@@ -255,7 +255,7 @@ impl Results {
             reader
                 .cases()
                 .skipped_tests()
-                .map(|one| (test(&one.name), one.skip.rule)),
+                .map(|skipped| (test(&skipped.name), skipped.skip.rule)),
         );
         Ok(results)
     }

@@ -357,7 +357,7 @@ impl SeenSpan {
 /// Assigns attempts to slots, in chronological order and without overlaps. `jobs` is the machine's
 /// number of slots, if known.
 fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
-    seen.sort_by_key(|one| (one.span.start, one.ended));
+    seen.sort_by_key(|seen| (seen.span.start, seen.ended));
     let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
     // The slots, ordered by the reported end of their last attempt, and by its latest possible end.
     let mut by_report = BTreeSet::new();
@@ -389,9 +389,12 @@ fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
 /// next attempt starts.
 fn timed(mut slot: Vec<SeenSpan>) -> Vec<Span> {
     let mut next = Duration::MAX;
-    for one in slot.iter_mut().rev() {
-        next = one.latest_end().min(next).saturating_sub(one.span.duration);
-        one.span.start = next;
+    for attempt in slot.iter_mut().rev() {
+        next = attempt
+            .latest_end()
+            .min(next)
+            .saturating_sub(attempt.span.duration);
+        attempt.span.start = next;
     }
     // A peer may report durations that do not fit into the run, so push back any attempts that
     // still overlap.

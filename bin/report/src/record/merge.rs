@@ -146,7 +146,7 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
             .label
             .as_deref()
             .map(str::trim)
-            .filter(|it| !it.is_empty());
+            .filter(|text| !text.is_empty());
         given.map(|label| untrusted_text(label, SHORT)).or(default)
     };
     let mut labels = Vec::new();

@@ -66,9 +66,10 @@ impl AskedTest {
         let is_known = test
             .instances
             .iter()
-            .any(|one| self.includes(&one.variation));
+            .any(|instance| self.includes(&instance.variation));
         let is_meant = |part: &str| self.includes(part) || !is_known && begins_it(part);
-        test.instances.retain(|one| is_meant(&one.variation));
+        test.instances
+            .retain(|instance| is_meant(&instance.variation));
         for lacked in &mut test.lacks {
             lacked.variants.retain(|variant| is_meant(variant));
         }
@@ -177,11 +178,11 @@ impl<'a> TestSearch<'a> {
         if self.is_repeated {
             self.count_repeats();
         }
-        self.found.sort_by_cached_key(|one| {
+        self.found.sort_by_cached_key(|finding| {
             (
-                !one.unexpected,
-                one.run_result.verdict != FLAKY,
-                one.name.clone(),
+                !finding.unexpected,
+                finding.run_result.verdict != FLAKY,
+                finding.name.clone(),
             )
         });
         (self.found, self.trails.machines)
@@ -189,19 +190,19 @@ impl<'a> TestSearch<'a> {
 
     fn count_repeats(&mut self) {
         let mut tests: BTreeMap<String, Vec<&mut Finding>> = BTreeMap::new();
-        for one in self.found.iter_mut().filter(|one| one.id.is_some()) {
+        for finding in self.found.iter_mut().filter(|finding| finding.id.is_some()) {
             // The last part of a name is the round, so strip it to group the repeats of a test.
-            let shared = one
+            let shared = finding
                 .name
                 .rsplit_once(", ")
-                .map_or(&*one.name, |(shared, _)| shared);
-            tests.entry(shared.to_owned()).or_default().push(one);
+                .map_or(&*finding.name, |(shared, _)| shared);
+            tests.entry(shared.to_owned()).or_default().push(finding);
         }
         for repeats in tests.into_values() {
-            let failed = repeats.iter().filter(|one| one.unexpected).count();
+            let failed = repeats.iter().filter(|finding| finding.unexpected).count();
             let all = repeats.len();
-            for one in repeats {
-                one.failed_repeats = (1..all).contains(&failed).then_some((failed, all));
+            for finding in repeats {
+                finding.failed_repeats = (1..all).contains(&failed).then_some((failed, all));
             }
         }
     }
@@ -220,7 +221,7 @@ impl<'a> TestSearch<'a> {
                 let error = end.infra_error(test).map(String::from);
                 let because = error
                     .or_else(|| end.cause.clone())
-                    .or_else(|| end.summary.stopped.map(|it| it.to_string()));
+                    .or_else(|| end.summary.stopped.map(|reason| reason.to_string()));
                 let placements = self.trails.steps(test).to_vec();
                 self.found.push(Finding {
                     placements,
@@ -281,7 +282,7 @@ impl<'a> TestSearch<'a> {
         let expectation = report.case.as_ref().map(|case| &case.expectation);
         finding.run_result.may_vary = report.as_expected
             && !report.flaky()
-            && expectation.is_some_and(|one| one.outcomes.len() > 1);
+            && expectation.is_some_and(|expected| expected.outcomes.len() > 1);
         Finding {
             id: Some(report.id.clone()),
             subtests: subtest_lines(report),
@@ -295,7 +296,7 @@ impl<'a> TestSearch<'a> {
                 .map(flotilla_messages::Expectation::outcome_names)
                 .unwrap_or_default(),
             expected_because: expectation
-                .and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
+                .and_then(|expected| expected.reason.clone().or_else(|| expected.doubt.clone())),
             attempts: report
                 .attempts()
                 .map(|attempt| attempt.outcome.as_str())
@@ -544,8 +545,8 @@ impl TestPast {
             since: earlier.get(at).unwrap_or(now).clone(),
         };
         // A flaky test alternates between results, which does not count as a change.
-        let differs = |one: &RunResult| {
-            one.verdict != now.verdict && ![one.verdict, now.verdict].contains(&FLAKY)
+        let differs = |run: &RunResult| {
+            run.verdict != now.verdict && ![run.verdict, now.verdict].contains(&FLAKY)
         };
         let same_after = |at| {
             (at..earlier.len())
@@ -559,7 +560,7 @@ impl TestPast {
         let flaky = earlier
             .iter()
             .chain([now])
-            .position(|one| one.verdict == FLAKY)
+            .position(|run| run.verdict == FLAKY)
             .map(point);
         Self {
             changed,
@@ -632,10 +633,10 @@ impl TurningPoint {
             _ => String::new(),
         };
         // If the runs used different machines, name them, since that may be the cause.
-        let [now_on, before_on] = [since, before].map(|one| {
+        let [now_on, before_on] = [since, before].map(|run| {
             clause(
                 " on ",
-                (since.peer != before.peer).then(|| machine(one.peer.as_ref())),
+                (since.peer != before.peer).then(|| machine(run.peer.as_ref())),
                 "",
             )
         });
@@ -649,8 +650,8 @@ impl TurningPoint {
 fn median(runs: &[RunResult], is_included: &dyn Fn(&RunResult) -> bool) -> Option<f64> {
     let mut times: Vec<f64> = runs
         .iter()
-        .filter(|one| is_included(one))
-        .filter_map(|one| one.duration)
+        .filter(|run| is_included(run))
+        .filter_map(|run| run.duration)
         .collect();
     times.sort_by(f64::total_cmp);
     times.get(times.len().checked_sub(1)? / 2).copied()
@@ -664,8 +665,8 @@ fn slow(earlier: &[RunResult], now: &RunResult) -> Option<String> {
     [(true, "before"), (false, "on other machines")]
         .into_iter()
         .find_map(|(same, than)| {
-            let usual = median(earlier, &|one| {
-                one.verdict == now.verdict && (one.peer == now.peer) == same
+            let usual = median(earlier, &|run| {
+                run.verdict == now.verdict && (run.peer == now.peer) == same
             })?;
             (usual > 0.0 && took >= SLOWDOWN_FACTOR * usual && took - usual >= NOISE_SECS).then(
                 || {

@@ -172,13 +172,17 @@ impl TestAnswer {
         }
         if groups > MAX_DETAILED || self.results.len() > MAX_NAMED {
             let all = self.results.len();
-            let unexpected = self.results.iter().filter(|one| one.unexpected).count();
+            let unexpected = self
+                .results
+                .iter()
+                .filter(|result| result.unexpected)
+                .count();
             sheet.line(&format!(
                 "{all} results, {unexpected} unexpected; for details, ask for 'TEST (VARIANT)' or use --json"
             ));
         }
         sheet.rows("changed", &self.history);
-        if self.results.iter().any(|one| one.unexpected) {
+        if self.results.iter().any(|result| result.unexpected) {
             sheet.row(
                 "see",
                 &format!(
@@ -213,13 +217,14 @@ fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
     let running: Vec<&InstanceProvenance> = test
         .instances
         .iter()
-        .filter(|one| one.skipped.is_none())
+        .filter(|instance| instance.skipped.is_none())
         .collect();
     sheet.rows(
         "skipped",
-        lines(&all, &|one| {
-            let by = |cause: &Cause| one.rules.iter().find(|matched| matched.rule == *cause);
-            one.skipped
+        lines(&all, &|instance| {
+            let by = |cause: &Cause| instance.rules.iter().find(|matched| matched.rule == *cause);
+            instance
+                .skipped
                 .iter()
                 .map(|cause| by(cause).map_or_else(|| cause.to_string(), rule))
                 .collect()
@@ -227,37 +232,42 @@ fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
     );
     sheet.rows(
         "expects",
-        lines(&running, &|one| {
-            let because = clause(": ", one.expected_because.as_ref(), "");
+        lines(&running, &|instance| {
+            let because = clause(": ", instance.expected_because.as_ref(), "");
             vec![format!(
                 "{} within {} s{because}",
-                one.expected.join(" or "),
-                one.timeout.unwrap_or_default()
+                instance.expected.join(" or "),
+                instance.timeout.unwrap_or_default()
             )]
         }),
     );
     sheet.rows(
         "rules",
-        lines(&all, &|one| {
-            one.rules
+        lines(&all, &|instance| {
+            instance
+                .rules
                 .iter()
-                .filter(|matched| Some(&matched.rule) != one.skipped.as_ref())
+                .filter(|matched| Some(&matched.rule) != instance.skipped.as_ref())
                 .map(rule)
                 .collect()
         }),
     );
     sheet.rows(
         "flags",
-        lines(&running, &|one| {
-            one.flags
+        lines(&running, &|instance| {
+            instance
+                .flags
                 .iter()
                 .map(|given| format!("{} from {}", given.flags.join(" "), given.from))
                 .collect()
         }),
     );
-    let mut variants: Vec<String> = running.iter().map(|one| one.variation.clone()).collect();
+    let mut variants: Vec<String> = running
+        .iter()
+        .map(|instance| instance.variation.clone())
+        .collect();
     variants.dedup();
-    let separator = if variants.iter().any(|one| one.contains(',')) {
+    let separator = if variants.iter().any(|variant| variant.contains(',')) {
         "; "
     } else {
         ", "

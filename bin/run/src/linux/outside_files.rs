@@ -181,7 +181,9 @@ impl<'a> Rule<'a> {
         // is inside the tree, because the tree can contain a link to anywhere.
         let is_beside_link = real_parent(path).is_some_and(|dir| !dir.starts_with(self.root));
         let mut targets = programs.iter().flat_map(|program| program.real_path());
-        is_beside_link || self.is_in_build(path) || targets.any(|it| it.parent() == real.parent())
+        is_beside_link
+            || self.is_in_build(path)
+            || targets.any(|target| target.parent() == real.parent())
     }
 
     fn allowed_above(&self, real: &Path) -> Option<&PathBuf> {

@@ -139,7 +139,7 @@ mod tests {
             .filter(|option| !option.is_empty())
         {
             assert!(
-                known.iter().any(|one| one == option) || of_others.contains(&option),
+                known.iter().any(|spelling| spelling == option) || of_others.contains(&option),
                 "--{option}"
             );
         }

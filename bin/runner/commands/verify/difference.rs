@@ -293,7 +293,7 @@ pub fn intended_reason(
     match difference {
         TestDifference::Repeated => Some("a test that is listed twice runs once"),
         TestDifference::OnlyOurs
-            if name.contains("-http2-") && options.tests.iter().any(|it| it == "http2") =>
+            if name.contains("-http2-") && options.tests.iter().any(|test| test == "http2") =>
         {
             Some("http2 is a subsystem")
         }

@@ -142,7 +142,7 @@ impl CurrentTree {
         self.products
             .unmatched()
             .iter()
-            .rfind(|one| one.nearest.is_some())
+            .rfind(|unmatched| unmatched.nearest.is_some())
             .map(omitted::no_match_message)
     }
 

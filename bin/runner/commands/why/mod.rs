@@ -171,11 +171,11 @@ impl Inquiry<'_> {
         // Explain the latest run that contains the test, or the latest overall if none does.
         let best = mentions
             .iter()
-            .max_by_key(|one| (!one.findings.is_empty(), one.number))
-            .map(|one| one.number);
+            .max_by_key(|mention| (!mention.findings.is_empty(), mention.number))
+            .map(|mention| mention.number);
         if self.run.is_none() && best != last {
             if let Some(run) = &reader
-                && let Some(last) = mentions.iter().find(|one| Some(one.number) == last)
+                && let Some(last) = mentions.iter().find(|mention| Some(mention.number) == last)
             {
                 let cause = clause(
                     ": ",
@@ -359,7 +359,7 @@ fn cause_of_absence(
     let tree = tree.filter(|tree| {
         tree.answers(test)
             .iter()
-            .any(|one| !one.test.instances.is_empty())
+            .any(|answer| !answer.test.instances.is_empty())
     })?;
     // A merged run only keeps the request of its first part, so nothing can be inferred from it.
     if info.merged > 0 {

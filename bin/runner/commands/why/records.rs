@@ -72,17 +72,17 @@ fn is_copy(run: &RunReader) -> bool {
 pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> Vec<Vec<Finding>> {
     all.truncate(
         all.iter()
-            .position(|one| Some(one.number) == run.number())
+            .position(|earlier| Some(earlier.number) == run.number())
             .unwrap_or(0),
     );
-    all.retain(|one| one.configuration == run.info().configuration);
+    all.retain(|earlier| earlier.configuration == run.info().configuration);
     let key = |finding: &Finding, started: SystemTime| {
         let (name, duration) = finding.signature();
         (name, duration.ok_or(started))
     };
     let mut seen: HashMap<_, _> = results
         .iter()
-        .map(|one| (key(one, run.started()), is_copy(run)))
+        .map(|finding| (key(finding, run.started()), is_copy(run)))
         .collect();
     for Mention {
         findings,
@@ -91,12 +91,12 @@ pub fn earlier(mut all: Vec<Mention>, run: &RunReader, results: &[Finding]) -> V
         ..
     } in &mut all
     {
-        findings.retain(|one| {
-            seen.insert(key(one, *started), *is_copy)
+        findings.retain(|finding| {
+            seen.insert(key(finding, *started), *is_copy)
                 .is_none_or(|was_copy| !was_copy && !*is_copy)
         });
     }
-    all.into_iter().map(|one| one.findings).collect()
+    all.into_iter().map(|earlier| earlier.findings).collect()
 }
 
 /// Returns the outcome changes that a test's latest `results` do not show. The history is kept
@@ -118,7 +118,7 @@ pub fn older_changes(
         let is_unreported = results.is_empty()
             || results
                 .iter()
-                .any(|one| one.id.as_ref() == Some(&id) && !one.has_changed());
+                .any(|result| result.id.as_ref() == Some(&id) && !result.has_changed());
         if !is_unreported || !test.includes(&variation) {
             return None;
         }

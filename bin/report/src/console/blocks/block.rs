@@ -91,7 +91,9 @@ impl Block {
                 attempt.outcome
             ));
         } else if !report.earlier.is_empty() && !report.flaky() {
-            let attempts = report.attempts().map(|one| (&one.outcome, &one.place));
+            let attempts = report
+                .attempts()
+                .map(|attempt| (&attempt.outcome, &attempt.place));
             notes.push(format!("Attempts: {}.", joined(attempts)));
         }
         if attempt.is_warm() && report.flaky() && attempt.outcome != Outcome::Pass {
