@@ -239,7 +239,7 @@ fn start_actors(
     if let Some(history) = options.history.clone()
         && !options.unsorted
     {
-        scheduling.expected_duration = Box::new(move |key| history.expected(key));
+        scheduling.expected_duration = Box::new(move |key| history.expected_duration(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();

@@ -35,7 +35,7 @@ pub enum CommandError {
     Home(#[from] HomeError),
     /// The given digits do not identify exactly one known key.
     #[error(transparent)]
-    Name(#[from] FingerprintError),
+    Fingerprint(#[from] FingerprintError),
     /// The key with this fingerprint is not on disk, and only a running daemon discovers other
     /// machines.
     #[error("unknown key {0}\nhelp: run `peerd start` to discover other machines")]

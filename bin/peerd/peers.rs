@@ -82,7 +82,7 @@ impl From<Load> for LoadJson {
 
 impl<'a> From<&'a PeerView> for PeerJson<'a> {
     fn from(peer: &'a PeerView) -> Self {
-        let names = |chain: &[Fingerprint]| chain.iter().map(ToString::to_string).collect();
+        let fingerprints = |chain: &[Fingerprint]| chain.iter().map(ToString::to_string).collect();
         Self {
             fingerprint: peer.fingerprint.to_string(),
             name: peer.name.as_deref(),
@@ -92,9 +92,9 @@ impl<'a> From<&'a PeerView> for PeerJson<'a> {
             software: peer.software.as_deref(),
             load: peer.load.map(LoadJson::from),
             i_trust: !peer.chain.is_empty(),
-            chain: names(&peer.chain),
+            chain: fingerprints(&peer.chain),
             trusts_me: trusts_me(peer),
-            trusts_me_chain: names(&peer.trusts_me),
+            trusts_me_chain: fingerprints(&peer.trusts_me),
             barred: peer.barred,
             revocation: peer.revocation.as_deref(),
             present: peer.present,

@@ -153,7 +153,7 @@ async fn run_daemon(
         .transpose()?;
     let started = tokio::select! {
         started = async { Daemon::start(home, daemon_settings(settings).await).await } => started,
-        name = signals.end(logs) => {
+        name = signals.wait_for_stop(logs) => {
             log::info!("shutting down before the daemon was ready: {name}");
             return Ok(Shutdown::Immediate);
         }
@@ -180,7 +180,7 @@ async fn run_daemon(
     let reason = loop {
         let event = tokio::select! {
             event = daemon.next_event() => event,
-            name = signals.end(logs) => break name,
+            name = signals.wait_for_stop(logs) => break name,
         };
         match event {
             DaemonEvent::ShutdownRequested => break "requested by a command",
@@ -211,7 +211,7 @@ async fn run_daemon(
     });
     tokio::select! {
         () = &mut stopped => return Ok(Shutdown::Graceful),
-        name = signals.end(logs) => log::warn!("{name} again: exiting immediately"),
+        name = signals.wait_for_stop(logs) => log::warn!("{name} again: exiting immediately"),
         () = actix_rt::time::sleep(CLOSE_TIMEOUT) => log::warn!("some peers did not close their links in time"),
     }
     Ok(Shutdown::Immediate)
@@ -241,7 +241,7 @@ impl DaemonSignals {
     }
 
     /// Waits for a termination signal and returns its name. SIGHUP reopens the log in the meantime.
-    async fn end(&mut self, logs: &Logs) -> &'static str {
+    async fn wait_for_stop(&mut self, logs: &Logs) -> &'static str {
         loop {
             tokio::select! {
                 _ = self.terminate.recv() => return "SIGTERM",

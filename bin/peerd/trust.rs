@@ -50,9 +50,12 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
             let mut offline = Offline::open(home)?;
             let key = match digits {
                 Some(digits) => {
-                    let name =
+                    let fingerprint =
                         Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
-                    offline.trust.key(&name).ok_or(CommandError::NoKey(name))?
+                    offline
+                        .trust
+                        .key(&fingerprint)
+                        .ok_or(CommandError::NoKey(fingerprint))?
                 }
                 None => read_key_file(named)?,
             };

@@ -60,7 +60,7 @@ fn run(words: &[OsString]) -> u8 {
         (Err(error), _) => usage_error(&error),
         (Ok(()), Some(parsed)) => run_parsed(name, rest, parsed, &environment),
         (Ok(()), None) if name == "shell" => flotilla_shell::run(rest).into(),
-        (Ok(()), None) => commands::exit_code(help::main(rest, commands::whole())),
+        (Ok(()), None) => commands::report_and_exit_code(help::main(rest, commands::whole())),
     };
     sandbox::explain_exit(name, code, &environment);
     code.into()
@@ -85,7 +85,7 @@ fn run_parsed(
     match parsed {
         Ok(matches) => {
             start_logging();
-            commands::exit_code(commands::run(name, &matches, environment))
+            commands::report_and_exit_code(commands::run(name, &matches, environment))
         }
         Err(error) if name == "run" && error.kind() == ErrorKind::DisplayHelp => {
             help::of_run(words, &error)

@@ -14,7 +14,7 @@ use libfuzzer_sys::fuzz_target;
 fuzz_target!(|bytes: &[u8]| {
     let text = String::from_utf8_lossy(bytes);
     let mut variables = Variables::default();
-    variables.constants(["default", "stress", "x64"]);
+    variables.define_constants(["default", "stress", "x64"]);
     variables.set("arch", "x64");
     let reading = Reading {
         variables: &variables,

@@ -16,8 +16,8 @@ const VARIANTS: [&str; 3] = ["stress", "jitless", "default"];
 fuzz_target!(|bytes: &[u8]| {
     let text = String::from_utf8_lossy(bytes);
     let mut variables = Variables::default();
-    variables.constants(VARIANTS);
-    variables.constants(["x64", "arm64", "debug", "release", "linux"]);
+    variables.define_constants(VARIANTS);
+    variables.define_constants(["x64", "arm64", "debug", "release", "linux"]);
     variables.set("ALWAYS", true);
     variables.set("arch", "x64");
     variables.set("mode", "debug");

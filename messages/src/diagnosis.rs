@@ -144,7 +144,7 @@ impl Comparison {
     pub fn from_word(word: &str) -> Option<Self> {
         Self::ALL
             .into_iter()
-            .find(|diagnosis| diagnosis.word() == word)
+            .find(|comparison| comparison.word() == word)
     }
 }
 

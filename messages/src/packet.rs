@@ -228,7 +228,7 @@ impl fmt::Display for Engine {
 
 /// A packet whose signature has been verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SignedPacket {
+pub struct VerifiedPacket {
     /// The key that signed it.
     pub issuer: Fingerprint,
     /// The request.
@@ -297,7 +297,7 @@ impl WorkPacket {
     }
 }
 
-impl SignedPacket {
+impl VerifiedPacket {
     /// Reads a packet; the signature is verified before the body is parsed. The caller must check
     /// the recipient, the exporter value, and that the issuer is the peer at the other end of the
     /// link.
@@ -385,7 +385,7 @@ mod tests {
 
     #[test]
     fn a_packet_is_read_as_it_was_signed() {
-        let opened = SignedPacket::open(&packet().sign(&key(1)).unwrap()).unwrap();
+        let opened = VerifiedPacket::open(&packet().sign(&key(1)).unwrap()).unwrap();
         assert_eq!(
             opened.issuer,
             Fingerprint::from_key(&key(1).verifying_key())
@@ -398,7 +398,7 @@ mod tests {
         let mut bytes = packet().sign(&key(1)).unwrap();
         bytes[..KEY_SIZE].copy_from_slice(key(2).verifying_key().as_bytes());
         assert!(matches!(
-            SignedPacket::open(&bytes),
+            VerifiedPacket::open(&bytes),
             Err(PacketError::Signature)
         ));
         let body = to_cbor(&packet()).unwrap();
@@ -410,7 +410,7 @@ mod tests {
         ]
         .concat();
         assert!(matches!(
-            SignedPacket::open(&bytes),
+            VerifiedPacket::open(&bytes),
             Err(PacketError::Signature)
         ));
     }
@@ -420,7 +420,7 @@ mod tests {
         let env = vec![("A".to_owned(), String::new()); MAX_VARIABLES + 1];
         let bytes = WorkPacket { env, ..packet() }.sign(&key(1)).unwrap();
         assert!(matches!(
-            SignedPacket::open(&bytes),
+            VerifiedPacket::open(&bytes),
             Err(PacketError::TooMany(_))
         ));
     }
@@ -449,7 +449,7 @@ mod tests {
             let engine = Engine::Native(native);
             let bytes = WorkPacket { engine, ..packet() }.sign(&key(1)).unwrap();
             assert!(matches!(
-                SignedPacket::open(&bytes),
+                VerifiedPacket::open(&bytes),
                 Err(PacketError::Needs(_))
             ));
         }
@@ -461,12 +461,12 @@ mod tests {
             let mut bytes = packet().sign(&key(1)).unwrap();
             let at = bit / 8 % bytes.len();
             bytes[at] ^= 1 << (bit % 8);
-            prop_assert!(SignedPacket::open(&bytes).is_err());
+            prop_assert!(VerifiedPacket::open(&bytes).is_err());
         }
 
         #[test]
         fn any_bytes_are_read_without_harm(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
-            prop_assert!(SignedPacket::open(&bytes).is_err());
+            prop_assert!(VerifiedPacket::open(&bytes).is_err());
         }
     }
 }

@@ -100,7 +100,7 @@ impl Progress {
                 self.running.remove(&report.test);
                 self.count(report);
             }
-            EventKind::Peer(update) => self.peer(update),
+            EventKind::Peer(update) => self.update_peer(update),
             EventKind::RunStarted(_)
             | EventKind::Stopping(_)
             | EventKind::Slow(_)
@@ -186,7 +186,7 @@ impl Progress {
 
     /// Records that a running test's executor was lost. `runs_on` is another place where the test
     /// is still running, if any.
-    pub fn left(&mut self, test: CaseId, runs_on: Option<Place>) {
+    pub fn record_left_executor(&mut self, test: CaseId, runs_on: Option<Place>) {
         match runs_on {
             Some(place) => {
                 if let Some(running) = self.running.get_mut(&test) {
@@ -260,7 +260,7 @@ impl Progress {
         }
     }
 
-    fn peer(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
+    fn update_peer(&mut self, PeerUpdate { peer, role }: &PeerUpdate) {
         let share = self.peers.entry(peer.clone());
         match role {
             PeerRole::Idle { reason } => {

@@ -70,7 +70,7 @@ impl Reason {
             }
             None => line.to_owned(),
         };
-        without_numbers(&without_values(&line))
+        without_paths_and_numbers(&without_values(&line))
     }
 }
 
@@ -141,7 +141,7 @@ fn find_unescaped(text: &str, wanted: char) -> Option<usize> {
 
 /// Replaces each path with `FILE`, and each number, address and UUID with `N`. Exit codes and
 /// signal numbers are kept, because they are the cause.
-fn without_numbers(text: &str) -> String {
+fn without_paths_and_numbers(text: &str) -> String {
     let mut words = Vec::new();
     let mut previous = "";
     for word in text.split(' ') {

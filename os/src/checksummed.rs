@@ -69,7 +69,7 @@ pub fn take<'a>(body: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
 }
 
 /// Takes the next `N` bytes off the front of a body; `None` if there are fewer.
-pub fn array<const N: usize>(body: &mut &[u8]) -> Option<[u8; N]> {
+pub fn take_array<const N: usize>(body: &mut &[u8]) -> Option<[u8; N]> {
     take(body, N)?.try_into().ok()
 }
 

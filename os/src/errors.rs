@@ -4,12 +4,12 @@ use std::io::{self, ErrorKind, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// An explanation to append to an `EAGAIN` error from starting a thread or process.
-pub const THREAD_LIMIT: &str =
+pub const THREAD_LIMIT_HINT: &str =
     " (the limit on processes and threads is reached: see ulimit -u, and pids.max of the cgroup)";
 
 /// Whether a message indicates that the system ran out of threads or processes.
 pub fn is_about_thread_limit(message: &str) -> bool {
-    message.contains(&thread_limit().to_string())
+    message.contains(&thread_limit_error().to_string())
         || message.contains(&format!("code: {}, kind: WouldBlock", libc::EAGAIN))
 }
 
@@ -20,7 +20,10 @@ pub fn explain_thread_panics() {
     std::panic::set_hook(Box::new(move |panic| {
         if is_about_thread_limit(&panic.to_string()) {
             // Write directly, because job processes have no logger.
-            let _ = writeln!(io::stderr(), "runner: cannot start a thread{THREAD_LIMIT}");
+            let _ = writeln!(
+                io::stderr(),
+                "runner: cannot start a thread{THREAD_LIMIT_HINT}"
+            );
         } else {
             previous_hook(panic);
         }
@@ -35,12 +38,12 @@ pub fn explain_thread_panics() {
 pub fn starting_threads<T>(start: impl FnOnce() -> T) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(start)).map_err(|panic| match panic.downcast::<String>() {
         Ok(text) if !is_about_thread_limit(&text) => io::Error::other(*text),
-        _ => thread_limit(),
+        _ => thread_limit_error(),
     })
 }
 
 /// Returns the error for running out of threads or processes.
-fn thread_limit() -> io::Error {
+fn thread_limit_error() -> io::Error {
     if cfg!(unix) {
         io::Error::from_raw_os_error(libc::EAGAIN)
     } else {

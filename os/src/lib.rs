@@ -37,8 +37,8 @@ mod write_root;
 pub use clock::{date, nanoseconds, unix_nanos, unix_seconds};
 pub use destination::Destination;
 pub use errors::{
-    THREAD_LIMIT, explain_thread_panics, is_about_thread_limit, is_absent, is_damage, is_shortage,
-    starting_threads,
+    THREAD_LIMIT_HINT, explain_thread_panics, is_about_thread_limit, is_absent, is_damage,
+    is_shortage, starting_threads,
 };
 pub use files::os_string;
 pub use locking::lock;

@@ -84,7 +84,7 @@ impl WriteRoot {
     ///
     /// # Errors
     /// An I/O error. Always fails on Windows.
-    pub fn as_file(&self) -> io::Result<File> {
+    pub fn open_as_file(&self) -> io::Result<File> {
         Ok(self.dir.open(".")?.into_std())
     }
 

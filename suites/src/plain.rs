@@ -69,8 +69,8 @@ pub fn build(
         Some(other) => return Err(Mode::unknown(other)),
     };
     let mut variables = Variables::default();
-    variables.constants(ARCHS);
-    variables.constants(CONSTANTS);
+    variables.define_constants(ARCHS);
+    variables.define_constants(CONSTANTS);
     variables.set("ALWAYS", true);
     variables.set("arch", arch);
     variables.set("mode", mode.label());

@@ -122,7 +122,7 @@ impl ListProcesses {
         let mut orphans = Orphans::adopt(&run)
             .inspect_err(|error| log::debug!("cannot adopt orphans: {error}"))
             .ok();
-        let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, TypedKeys::Left)
+        let mut reaper = ReaperGuard::spawn(&self.reaper, &run, None, TypedKeys::Untouched)
             .and_then(|mut guard| guard.wait_ready(REAPER_START).map(|()| guard))
             .inspect_err(|error| {
                 log::warn!(

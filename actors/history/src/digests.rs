@@ -54,7 +54,7 @@ impl TestDigests {
             let digest = self
                 .files
                 .entry(file.clone())
-                .or_insert_with_key(|file| digest_since(self.began, &self.root, file));
+                .or_insert_with_key(|file| digest_if_unchanged_since(self.began, &self.root, file));
             let Some(digest) = digest else { return 0 };
             hasher.update(&digest.0);
         }
@@ -125,7 +125,7 @@ fn truncate_digest(digest: &Digest) -> u64 {
 }
 
 /// Returns a file's digest, or `None` if it was written or removed after `began`.
-fn digest_since(began: i64, root: &ReadRoot, file: &str) -> Option<Digest> {
+fn digest_if_unchanged_since(began: i64, root: &ReadRoot, file: &str) -> Option<Digest> {
     // A missing file makes the test fail, so its absence is part of the test's content.
     const ABSENT: Digest = Digest([0; Digest::SIZE]);
     let path = &root.join(file);

@@ -81,7 +81,7 @@ impl KnownResults {
 
     /// Returns the expected duration of the test with this
     /// [`history_key`](flotilla_messages::Entry::history_key), if it is known yet.
-    pub fn expected(&self, history_key: u64) -> Option<Duration> {
+    pub fn expected_duration(&self, history_key: u64) -> Option<Duration> {
         let millis = self.last(history_key)?.millis?;
         Duration::try_from_secs_f64(f64::from(millis) / 1000.0).ok()
     }
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn durations_are_known_once_they_are_read() {
         let known = KnownResults::default();
-        assert_eq!(known.expected(1), None);
+        assert_eq!(known.expected_duration(1), None);
         assert!(known.is_empty());
         let took = |millis| LastResult {
             millis: Some(millis),
@@ -118,8 +118,11 @@ mod tests {
             by_key: [(2, took(20.0)), (1, took(1500.0))].into(),
             failed_ids: Vec::new(),
         });
-        assert_eq!(known.expected(1), Some(Duration::from_millis(1500)));
-        assert_eq!(known.expected(4), None);
+        assert_eq!(
+            known.expected_duration(1),
+            Some(Duration::from_millis(1500))
+        );
+        assert_eq!(known.expected_duration(4), None);
         assert!(known.wait(Duration::ZERO) && !known.is_empty());
     }
 

@@ -129,7 +129,7 @@ fn expected(path: &Path, id: &str) -> Option<Duration> {
     let writer = start(path);
     let known = writer.known();
     assert!(known.wait(Duration::from_secs(30)));
-    known.expected(history_key(id))
+    known.expected_duration(history_key(id))
 }
 
 #[test]

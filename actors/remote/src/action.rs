@@ -85,7 +85,7 @@ impl Actions {
         events: UnboundedSender<GatewayEvent>,
     ) -> Result<Self, RemoteError> {
         let function = server.function;
-        let cache = settings.digests.clone();
+        let cache = settings.digest_cache_dir.clone();
         let hash_inputs = move || {
             let mut inputs = BlobSet::default();
             let files = function.digest_files(&tree.files, cache.as_deref())?;

@@ -58,7 +58,7 @@ pub struct RemoteSettings {
     /// How the action cache is used.
     pub cache: CacheUse,
     /// The directory in which the server's file digests are cached between runs.
-    pub digests: Option<PathBuf>,
+    pub digest_cache_dir: Option<PathBuf>,
     /// The command of the built-in shell. Its executable is the current one, which is also each
     /// action's [`wrapper`].
     pub builtin: Vec<OsString>,

@@ -181,7 +181,7 @@ fn run_action(plan: &str) -> io::Result<()> {
     // A server that cancels the action kills only the wrapper's process group, which the test is
     // not in, so a reaper has to kill the test.
     let command = [program.clone(), OPTION.into(), REAPER.into()];
-    let mut reaper = ReaperGuard::spawn(&command, &run, tmp.parent(), TypedKeys::Left)
+    let mut reaper = ReaperGuard::spawn(&command, &run, tmp.parent(), TypedKeys::Untouched)
         .map_err(io::Error::other)?;
     if let Some(orphans) = &mut orphans {
         orphans.spare(&reaper);

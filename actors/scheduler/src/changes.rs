@@ -122,7 +122,7 @@ impl InputWatch {
 
     /// On the first scan, starts watching the scanned files. On later scans, returns the files that
     /// differ from the first.
-    pub fn scanned(&self, mut files: Vec<ScannedFile>) -> SentChanges {
+    pub fn record_scan(&self, mut files: Vec<ScannedFile>) -> SentChanges {
         // The scan includes the engines' files, possibly under their real paths, but those are
         // already watched. Paths are compared as bytes, which is much faster than comparing
         // components.
@@ -220,7 +220,7 @@ impl InputWatch {
 
     /// Returns the changed files that a peer's result will depend on. `case` is the newly built
     /// case, or `None` if building it failed.
-    pub fn on_peer(
+    pub fn changes_affecting_peer(
         &self,
         test: CaseId,
         case: Option<&TestCase>,

@@ -72,7 +72,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
         keys: if panics {
             TypedKeys::Read
         } else {
-            TypedKeys::Left
+            TypedKeys::Untouched
         },
         ..RunOptions::new(env::current_dir()?.into(), jobs)
     };

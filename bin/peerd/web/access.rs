@@ -47,7 +47,7 @@ impl Access {
         Ok(Self {
             logins: home.path().join(LOGINS),
             key: random()?,
-            metrics: metrics_token(home, token_file)?,
+            metrics: metrics_token_digest(home, token_file)?,
         })
     }
 
@@ -98,7 +98,7 @@ impl Access {
 }
 
 /// Returns the digest of the `/metrics` token, creating its file if it is missing.
-pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
+pub fn metrics_token_digest(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     let path = home.path().join(file);
     // Tests run as the daemon's user, so file permissions do not stop them from reading a token in
     // a system directory. The daemon's home directory is safe, because it is always hidden from

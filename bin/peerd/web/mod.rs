@@ -32,7 +32,7 @@ use crate::peerd::cluster::Cluster;
 use crate::peerd::config;
 use crate::peerd::error::{CommandError, ServeError};
 
-pub use access::metrics_token;
+pub use access::metrics_token_digest;
 pub use access::open_page;
 #[cfg(test)]
 pub use metrics::table_of_metrics;

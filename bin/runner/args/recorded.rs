@@ -10,7 +10,7 @@ use super::Args;
 
 impl Args {
     /// Returns the recorded options that these arguments neither override nor clear.
-    pub fn missing_from(&self, recorded: &OptionValues) -> OptionValues {
+    pub fn inherited_from(&self, recorded: &OptionValues) -> OptionValues {
         let given = self.given();
         let mut missing = recorded.clone();
         missing.remove("root");

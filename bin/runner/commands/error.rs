@@ -138,7 +138,7 @@ impl CommandError {
 }
 
 /// Prints a command's error, if any, and returns its exit code.
-pub fn exit_code(result: Result<ExitCode, CommandError>) -> ExitCode {
+pub fn report_and_exit_code(result: Result<ExitCode, CommandError>) -> ExitCode {
     match result {
         Ok(code) => code,
         // The reader has closed the pipe, as `head` does.

@@ -364,7 +364,7 @@ fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()
 impl<'a> ListedTest<'a> {
     /// Fills in the fields that only a runnable test has.
     fn describe(&mut self, case: &'a TestCase) {
-        self.argv = case.relative_args().collect();
+        self.argv = case.relative_argv_iter().collect();
         self.env = Cow::Borrowed(&case.env);
         self.timeout = case.timeout.as_secs_f64();
         self.expected = case.expectation.outcome_names();

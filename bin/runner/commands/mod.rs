@@ -26,7 +26,7 @@ use flotilla_messages::ExitCode;
 use flotilla_run::request::Environment;
 
 use self::error::CommandError;
-pub use self::error::exit_code;
+pub use self::error::report_and_exit_code;
 use super::args::{Args, SUBCOMMANDS, from_matches};
 use super::resolve::Mode;
 use crate::manual::{self, CompletionsArgs, ManArgs};

@@ -300,7 +300,7 @@ impl<'a> Boundary<'a> {
 
     /// Returns what must be mounted to make a path readable; `None` if it is already visible.
     fn find_input(&mut self, path: &Path) -> Result<Option<PathBuf>, PathProblem> {
-        match self.locate(path) {
+        match self.locate_and_pass_pipe(path) {
             Ok(Location::Outside(real)) if !is_system_path(&real) => {
                 self.check_not_private(&real)?;
                 Ok(Some(real))
@@ -337,7 +337,7 @@ impl<'a> Boundary<'a> {
     }
 
     fn add_report(&mut self, path: &Path) -> Result<(), PathProblem> {
-        let Location::Outside(real) = self.locate(path)? else {
+        let Location::Outside(real) = self.locate_and_pass_pipe(path)? else {
             return Ok(());
         };
         match File::create_new(&real) {
@@ -356,7 +356,7 @@ impl<'a> Boundary<'a> {
 
     /// Returns where a path leads. If it refers to an open pipe, as `<(command)` does, the
     /// descriptor is passed in.
-    fn locate(&mut self, path: &Path) -> Result<Location, PathProblem> {
+    fn locate_and_pass_pipe(&mut self, path: &Path) -> Result<Location, PathProblem> {
         if let Some(descriptor) = descriptor_of(path)
             && is_pipe(path.metadata()?.file_type())
         {

@@ -175,12 +175,12 @@ impl Realm {
                 }
                 Source::Script(path) => {
                     let source = self.read(path)?;
-                    self.prepare(&source)?;
+                    self.create_extra_realms(&source)?;
                     self.run_script(&path.to_string_lossy(), source)?;
                 }
                 Source::Module(path) => {
                     let source = self.read(path)?;
-                    self.prepare(&source)?;
+                    self.create_extra_realms(&source)?;
                     self.run_module(&name(path), source)?;
                 }
             }
@@ -190,7 +190,7 @@ impl Realm {
     }
 
     /// Creates the additional realms that a source needs, before it runs.
-    fn prepare(&self, source: &str) -> Result<(), Stop> {
+    fn create_extra_realms(&self, source: &str) -> Result<(), Stop> {
         if !self.host.options.test262 {
             return Ok(());
         }

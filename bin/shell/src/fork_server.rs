@@ -23,7 +23,7 @@ pub fn serve() -> io::Result<()> {
     let mut server = ForkServer::new()?;
     let mut realms = Realms::default();
     loop {
-        let arguments = server.request()?;
+        let arguments = server.wait_for_request()?;
         let prepared = match args::parse(arguments.iter().cloned()) {
             Ok(ShellCommand::Run(options)) => realms.prepare(options),
             _ => None,

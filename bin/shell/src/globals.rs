@@ -53,7 +53,7 @@ pub fn install<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<()> {
     define(&globals, "version", || VERSION)?;
     let shared_host = Rc::clone(host);
     define(&globals, "quit", move |code: Opt<Coerced<i32>>| {
-        if shared_host.allow_side_effect() {
+        if shared_host.request_side_effect() {
             shared_host.output.flush();
             std::process::exit(code.0.map_or(0, |code| code.0));
         }
@@ -122,7 +122,7 @@ fn contents(ctx: &Ctx<'_>, host: &Host, path: &str) -> Result<Vec<u8>> {
 
 /// `readline()`: the next line of stdin without its newline; `None` at the end of the input.
 fn read_line(host: &Host) -> Option<String> {
-    if !host.allow_side_effect() {
+    if !host.request_side_effect() {
         return None;
     }
     host.output.flush();

@@ -86,7 +86,7 @@ impl Host {
 
     /// Whether a script may perform an operation that children cannot inherit, such as I/O. While a
     /// harness is being preloaded, this returns false and aborts the preload.
-    pub fn allow_side_effect(&self) -> bool {
+    pub fn request_side_effect(&self) -> bool {
         self.preload_deadline
             .update(|time| time.map(|_| Instant::now()));
         self.preload_deadline.get().is_none()
@@ -98,7 +98,7 @@ impl Host {
         let seeded = || {
             fastrand::Rng::with_seed(getrandom::u64().unwrap_or_else(|_| std::process::id().into()))
         };
-        if self.allow_side_effect() {
+        if self.request_side_effect() {
             self.random.borrow_mut().get_or_insert_with(seeded).f64()
         } else {
             0.0
@@ -107,7 +107,7 @@ impl Host {
 
     /// Reads a file for a script.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        if self.allow_side_effect() {
+        if self.request_side_effect() {
             std::fs::read(path)
         } else {
             Err(io::ErrorKind::Interrupted.into())
@@ -216,7 +216,7 @@ pub fn printer<'js>(
         }
         if !stderr {
             host.output.write(&line);
-        } else if host.allow_side_effect() {
+        } else if host.request_side_effect() {
             // An error is ignored: stderr may be closed.
             let _ = io::stderr().write_all(line.as_bytes());
         }

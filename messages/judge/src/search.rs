@@ -424,7 +424,7 @@ fn boundary(text: &str, at: usize) -> usize {
 pub(super) struct WordSearch<'a> {
     word: &'a str,
     /// A prefix of the current word, long enough to distinguish it from `word`.
-    last: String,
+    current: String,
     found: bool,
 }
 
@@ -432,7 +432,7 @@ impl<'a> WordSearch<'a> {
     pub(super) fn new(word: &'a str) -> Self {
         Self {
             word,
-            last: String::new(),
+            current: String::new(),
             found: false,
         }
     }
@@ -441,17 +441,17 @@ impl<'a> WordSearch<'a> {
     pub(super) fn read(&mut self, piece: &str) {
         for char in piece.chars() {
             if !(char.is_alphanumeric() || matches!(char, '_' | '$')) {
-                self.found |= self.last == self.word;
-                self.last.clear();
-            } else if self.last.len() <= self.word.len() {
-                self.last.push(char);
+                self.found |= self.current == self.word;
+                self.current.clear();
+            } else if self.current.len() <= self.word.len() {
+                self.current.push(char);
             }
         }
     }
 
     /// Returns whether the word was found.
     pub(super) fn finish(self) -> bool {
-        self.found || self.last == self.word
+        self.found || self.current == self.word
     }
 }
 

@@ -194,14 +194,14 @@ pub(super) fn failure<'t>(
     host: HostPatterns<'_>,
     harness: HarnessReport,
 ) -> CheckResult {
-    let ended_normally = || match negative {
+    let judge_normal_exit = || match negative {
         Some(Negative { phase, kind }) => Ok(Some(format!(
             "expected a {kind} (phase {phase}), but it exited without an error"
         ))),
         None => completion(),
     };
-    let Some(ended) = exit_failure(exit) else {
-        return ended_normally();
+    let Some(exit_description) = exit_failure(exit) else {
+        return judge_normal_exit();
     };
     let pattern = match host.regexes.get(&host.uncaught.pattern, Anchors::Text) {
         Ok(pattern) => pattern,
@@ -211,7 +211,9 @@ pub(super) fn failure<'t>(
     // not consider an error. Judge the test as if it had exited normally, unless it was killed by a
     // signal.
     let found = match find_report(host, &pattern, [stderr, stdout])? {
-        Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => return ended_normally(),
+        Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => {
+            return judge_normal_exit();
+        }
         Some(ShellReport::Error(found)) => Some(found),
         _ => None,
     };
@@ -226,13 +228,13 @@ pub(super) fn failure<'t>(
         }
         (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught, harness),
         (Some(Negative { kind, .. }), None) => Some(format!(
-            "expected a {kind}, but the output reports no error ({ended})"
+            "expected a {kind}, but the output reports no error ({exit_description})"
         )),
         (None, Some(found)) if matches!(exit, Exit::Code(_)) => {
             Some(format!("uncaught {}", found.line))
         }
-        (None, Some(found)) => Some(format!("uncaught {} ({ended})", found.line)),
-        (None, None) => Some(ended),
+        (None, Some(found)) => Some(format!("uncaught {} ({exit_description})", found.line)),
+        (None, None) => Some(exit_description),
     })
 }
 

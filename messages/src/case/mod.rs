@@ -61,7 +61,7 @@ impl Program {
     }
 
     /// Returns the argv prefix with paths relative to the root, as shown in listings.
-    fn relative_args(&self) -> Vec<String> {
+    fn relative_argv_prefix(&self) -> Vec<String> {
         match self {
             Self::Shell(path) => vec![path.relative()],
             Self::Builtin => BUILTIN.map(String::from).to_vec(),
@@ -337,12 +337,16 @@ impl TestCase {
 
     /// Returns the command line with paths relative to the root, as shown in listings.
     pub fn relative_argv(&self) -> Vec<String> {
-        self.relative_args().map(Cow::into_owned).collect()
+        self.relative_argv_iter().map(Cow::into_owned).collect()
     }
 
     /// Like [`relative_argv`](Self::relative_argv), without copying the arguments.
-    pub fn relative_args(&self) -> impl Iterator<Item = Cow<'_, str>> {
-        let program = self.program.relative_args().into_iter().map(Cow::from);
+    pub fn relative_argv_iter(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let program = self
+            .program
+            .relative_argv_prefix()
+            .into_iter()
+            .map(Cow::from);
         self.prefix
             .iter()
             .map(Cow::from)
@@ -377,7 +381,7 @@ impl SetupCommand {
 
     /// Returns the command line with paths relative to the root.
     pub fn relative_argv(&self) -> Vec<String> {
-        let mut argv = self.program.relative_args();
+        let mut argv = self.program.relative_argv_prefix();
         argv.extend(self.args.iter().map(Arg::relative));
         argv
     }

@@ -19,9 +19,9 @@ pub struct TreeLimits {
     /// Total size of all files in bytes.
     pub bytes: u64,
     /// Length in bytes of one path from the root.
-    pub path: usize,
+    pub path_bytes: usize,
     /// Total length in bytes of all directory paths, which an inventory holds in memory.
-    pub paths: usize,
+    pub total_path_bytes: usize,
 }
 
 impl Default for TreeLimits {
@@ -32,8 +32,8 @@ impl Default for TreeLimits {
             entries: 1_000_000,
             depth: 64,
             bytes: 64 << 30,
-            path: 3 << 10,
-            paths: 64 << 20,
+            path_bytes: 3 << 10,
+            total_path_bytes: 64 << 20,
         }
     }
 }
@@ -112,7 +112,7 @@ pub fn take_inventory<E: From<InventoryError>>(
     let mut loaded: BTreeMap<Digest, Option<Arc<Directory>>> = BTreeMap::new();
     let mut missing = BTreeSet::new();
     let mut found = Inventory::default();
-    let mut paths = 0;
+    let mut total_path_bytes = 0;
     let mut files = Vec::new();
     // Visit every occurrence of a directory, since that is what a peer would have to create. A few
     // blobs that reference each other can expand to billions of entries, so check each limit as
@@ -135,15 +135,19 @@ pub fn take_inventory<E: From<InventoryError>>(
         };
         found.entries += directory.entries().len() as u64;
         check_limit("files and directories", found.entries, limits.entries)?;
-        paths += path.len();
-        check_limit("bytes of paths", paths as u64, limits.paths as u64)?;
+        total_path_bytes += path.len();
+        check_limit(
+            "bytes of paths",
+            total_path_bytes as u64,
+            limits.total_path_bytes as u64,
+        )?;
         // Push the entries in reverse, so that they are popped in name order.
         for entry in directory.entries().iter().rev() {
             let name = entry.name.as_bytes();
             check_limit(
                 "bytes in a path",
                 (path.len() + 1 + name.len()) as u64,
-                limits.path as u64,
+                limits.path_bytes as u64,
             )?;
             match &entry.node {
                 EntryKind::File { digest, size, .. } => {
@@ -319,8 +323,8 @@ mod tests {
             entries: 2,
             depth: 1,
             bytes: 4,
-            path: 10,
-            paths: 5,
+            path_bytes: 10,
+            total_path_bytes: 5,
         };
         assert!(blobs.take_inventory(&root, &exact).is_ok());
         let what = |limits| too_much(blobs.take_inventory(&root, &limits));
@@ -336,8 +340,20 @@ mod tests {
             "levels of directories"
         );
         assert_eq!(what(TreeLimits { bytes: 3, ..exact }), "bytes");
-        assert_eq!(what(TreeLimits { path: 9, ..exact }), "bytes in a path");
-        assert_eq!(what(TreeLimits { paths: 4, ..exact }), "bytes of paths");
+        assert_eq!(
+            what(TreeLimits {
+                path_bytes: 9,
+                ..exact
+            }),
+            "bytes in a path"
+        );
+        assert_eq!(
+            what(TreeLimits {
+                total_path_bytes: 4,
+                ..exact
+            }),
+            "bytes of paths"
+        );
     }
 
     #[test]

@@ -14,7 +14,7 @@ use std::fs::File;
 use super::{HangInspector, Orphans, marker, system};
 use crate::errors::errno;
 use crate::files::has_execute_bit;
-use crate::{ReadRoot, THREAD_LIMIT, is_shortage};
+use crate::{ReadRoot, THREAD_LIMIT_HINT, is_shortage};
 
 /// A command to start.
 #[derive(Clone, Copy, Debug)]
@@ -129,7 +129,7 @@ impl ProcessError {
                 " (its file system may be mounted noexec)"
             }
             ErrorKind::PermissionDenied if exists => " (not executable)",
-            ErrorKind::WouldBlock => THREAD_LIMIT,
+            ErrorKind::WouldBlock => THREAD_LIMIT_HINT,
             ErrorKind::ArgumentListTooLong => " (arguments and environment are too long)",
             _ => "",
         };
@@ -260,7 +260,7 @@ impl Launcher {
     }
 
     /// Opens the input of a command, if it has one.
-    pub(super) fn input(&self, launch: Launch<'_>) -> Result<Option<File>, ProcessError> {
+    pub(super) fn open_input(&self, launch: Launch<'_>) -> Result<Option<File>, ProcessError> {
         let Some(path) = launch.input else {
             return Ok(None);
         };

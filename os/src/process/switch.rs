@@ -119,7 +119,7 @@ impl StopSwitch {
 
     /// Returns the stage, and makes the descriptor unreadable again. The worker calls this when the
     /// descriptor is readable.
-    pub(super) fn stage(&self) -> StopStage {
+    pub(super) fn drain_and_get_stage(&self) -> StopStage {
         let mut state = self.state();
         self.drain(&mut state);
         state.stage

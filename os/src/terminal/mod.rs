@@ -20,7 +20,7 @@ pub fn size() -> (usize, usize) {
 pub enum TypedKeys {
     /// Input is left alone, and the terminal is unchanged.
     #[default]
-    Left,
+    Untouched,
     /// Keys are not echoed, since they would garble a display that is continually redrawn.
     Hidden,
     /// Keys are read, and some trigger actions. None reaches the shell.

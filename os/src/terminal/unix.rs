@@ -92,7 +92,7 @@ impl TerminalModes {
     /// so unread input is discarded when the modes change.
     pub(crate) fn new(keys: TypedKeys) -> Option<Self> {
         let unwanted = match keys {
-            TypedKeys::Left => return None,
+            TypedKeys::Untouched => return None,
             TypedKeys::Hidden => LocalModes::ECHO,
             TypedKeys::Read => LocalModes::ECHO | LocalModes::ICANON,
         };

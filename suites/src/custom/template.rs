@@ -187,7 +187,7 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
     let mut pieces = Vec::new();
     let mut text = String::new();
     let mut rest = word;
-    let mut paths = 0;
+    let mut path_count = 0;
     while let Some(at) = rest.find(['{', '}']) {
         text.push_str(&rest[..at]);
         let here = &rest[at..];
@@ -233,8 +233,8 @@ fn pieces<'a>(word: &'a str, allowed: Allowed) -> Result<Vec<TemplatePiece>, Wor
                 format!("{whole} must be a separate argument, since it expands to a list"),
             ));
         }
-        paths += usize::from(placeholder.is_path());
-        if paths > 1 {
+        path_count += usize::from(placeholder.is_path());
+        if path_count > 1 {
             return Err((
                 whole,
                 format!("{whole} is the second path in this argument: only one is allowed"),

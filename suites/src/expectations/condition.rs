@@ -128,7 +128,7 @@ impl Variables {
 
     /// Defines each name as a constant that evaluates to the name itself, so that conditions like
     /// `arch == x64` work.
-    pub fn constants<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
+    pub fn define_constants<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
         for name in names {
             self.set(name, name);
         }
@@ -374,7 +374,7 @@ mod tests {
 
     fn variables() -> Variables {
         let mut variables = Variables::default();
-        variables.constants(["x64", "arm", "arm64", "jitless", "stress", "default"]);
+        variables.define_constants(["x64", "arm", "arm64", "jitless", "stress", "default"]);
         variables.set("arch", "x64");
         variables.set("asan", false);
         variables.set("lite", true);

@@ -299,8 +299,8 @@ mod tests {
 
     fn variables() -> Variables {
         let mut variables = Variables::default();
-        variables.constants(VARIANTS);
-        variables.constants(["x64", "arm", "debug"]);
+        variables.define_constants(VARIANTS);
+        variables.define_constants(["x64", "arm", "debug"]);
         variables.set("arch", "x64");
         variables.set("mode", "release");
         variables.set("gc_stress", true);

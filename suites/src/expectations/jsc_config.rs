@@ -78,7 +78,7 @@ impl Reader {
                 }
                 "conditions" => {
                     for condition in value.items()? {
-                        if self.holds(condition)? {
+                        if self.evaluate_condition(condition)? {
                             self.skips(condition)?;
                         }
                     }
@@ -93,7 +93,7 @@ impl Reader {
     /// Whether a condition is known to hold. Only the operating system can be checked, not its
     /// version, the build type or the sanitizer. Conditions on those are treated as false, because
     /// a wrong skip could hide a failure.
-    fn holds(&mut self, condition: &Node) -> Result<bool, YamlError> {
+    fn evaluate_condition(&mut self, condition: &Node) -> Result<bool, YamlError> {
         let Some(clauses) = condition.get("if")? else {
             return Err((condition.line, "expected a condition with `if`".into()));
         };

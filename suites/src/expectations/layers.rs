@@ -283,7 +283,7 @@ mod tests {
 
     fn expectations(status: &str, layers: &[Vec<Entry>]) -> Expectations {
         let mut variables = Variables::default();
-        variables.constants(["stress", "default"]);
+        variables.define_constants(["stress", "default"]);
         let reading = Reading {
             variables: &variables,
             all_variants: &["stress", "default"],

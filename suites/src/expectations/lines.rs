@@ -176,7 +176,7 @@ fn parse(text: &str, base: usize) -> Result<LineExpr, Problem> {
         tokens,
         next: 0,
         end: base + text.trim_end().len(),
-        operators: 0,
+        operator_count: 0,
     };
     let expr = parser.logical()?;
     match parser.peek() {
@@ -192,7 +192,7 @@ struct LineParser<'a> {
     tokens: Vec<(&'a str, usize)>,
     next: usize,
     end: usize,
-    operators: usize,
+    operator_count: usize,
 }
 
 impl<'a> LineParser<'a> {
@@ -206,8 +206,8 @@ impl<'a> LineParser<'a> {
     }
 
     fn count_operator(&mut self) -> Result<(), Problem> {
-        self.operators += 1;
-        if self.operators > MAX_OPERATORS {
+        self.operator_count += 1;
+        if self.operator_count > MAX_OPERATORS {
             return Err(Problem::new(
                 self.at(),
                 format!("more than {MAX_OPERATORS} operators and parentheses"),

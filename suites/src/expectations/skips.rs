@@ -242,18 +242,18 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
 
 /// The path lists that Hermes' runner skips by default. The other lists are for special builds and
 /// modes.
-const HERMES_PATHS: [&str; 4] = [
+const HERMES_PATH_KEYS: [&str; 4] = [
     "manual_skip_list",
     "skip_list",
     "permanent_skip_list",
     "intl_tests",
 ];
 /// The platform-specific path lists, keyed by Python's `sys.platform`.
-const HERMES_PLATFORMS: &str = "platform_skip_list";
+const HERMES_PLATFORM_KEY: &str = "platform_skip_list";
 /// The directories of Hermes' suites other than test262.
 const HERMES_SUITES: [&str; 4] = ["mjsunit/", "esprima/", "flow/", "CVEs/"];
 /// The lists of features that Hermes skips.
-const HERMES_FEATURES: [&str; 2] = ["unsupported_features", "permanent_unsupported_features"];
+const HERMES_FEATURE_KEYS: [&str; 2] = ["unsupported_features", "permanent_unsupported_features"];
 
 /// Reads Hermes' `skiplist.json` (`utils/testsuite/skiplist.py`). Paths in suites other than
 /// test262 are ignored.
@@ -275,12 +275,12 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
     for list in &all.properties {
         let key = list.name.as_str();
         let mut paths = Vec::new();
-        if HERMES_PATHS.contains(&key) {
+        if HERMES_PATH_KEYS.contains(&key) {
             paths = strings(&list.value);
-        } else if key == HERMES_PLATFORMS {
+        } else if key == HERMES_PLATFORM_KEY {
             let own = list.value.as_object().and_then(|lists| lists.get(platform));
             paths.extend(own.into_iter().flat_map(|own| strings(&own.value)));
-        } else if HERMES_FEATURES.contains(&key) {
+        } else if HERMES_FEATURE_KEYS.contains(&key) {
             for feature in strings(&list.value) {
                 let entry = feature_entry(&feature.value, line_of(feature.start()));
                 file.features.add(&format!("*{}*", feature.value), entry);

@@ -433,7 +433,7 @@ mod tests {
 
     fn file(text: &str) -> Result<EntryFile, String> {
         let mut variables = Variables::default();
-        variables.constants(["stress", "default", "x64"]);
+        variables.define_constants(["stress", "default", "x64"]);
         variables.set("arch", "x64");
         let reading = Reading {
             variables: &variables,
@@ -456,7 +456,7 @@ mod tests {
     #[test]
     fn an_unknown_name_is_an_error_beside_a_variant_too() {
         let mut variables = Variables::default();
-        variables.constants(["stress"]);
+        variables.define_constants(["stress"]);
         variables.allow_unknown();
         let reading = Reading {
             variables: &variables,

@@ -274,15 +274,15 @@ pub fn suggestion(selector: &Selector, names: &[&str]) -> Option<String> {
         return None;
     };
     // The user may have added an extension that the name lacks, or omitted one that it has.
-    let stem = |name: &'_ str| {
+    let stem_len = |name: &'_ str| {
         name.rfind('.')
             .filter(|dot| !name[*dot..].contains('/'))
             .unwrap_or(name.len())
     };
-    let bare = &path[..stem(path)];
+    let bare = &path[..stem_len(path)];
     let alike = names
         .iter()
-        .find(|name| **name == bare || &name[..stem(name)] == path);
+        .find(|name| **name == bare || &name[..stem_len(name)] == path);
     if let Some(name) = alike {
         return Some(typed(&format!("{suite}/{name}")).into_owned());
     }

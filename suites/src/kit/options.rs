@@ -295,19 +295,19 @@ pub struct Warming {
     /// Whether warm mode was requested on the command line. A default from a configuration file is
     /// silently ignored where it cannot apply.
     pub is_typed: bool,
-    checked: f64,
+    checked_fraction: f64,
     ended: Arc<AtomicBool>,
 }
 
 impl Warming {
-    /// `checked` is the fraction of warm results, from 0 to 1, that are verified by a rerun in a
-    /// fresh process.
-    pub fn new(tests: NonZeroU32, checked: f64) -> Self {
+    /// `checked_fraction` is the fraction of warm results, from 0 to 1, that are verified by a
+    /// rerun in a fresh process.
+    pub fn new(tests: NonZeroU32, checked_fraction: f64) -> Self {
         Self {
             tests,
             published_by: None,
             is_typed: false,
-            checked,
+            checked_fraction,
             ended: Arc::default(),
         }
     }
@@ -326,7 +326,7 @@ impl Warming {
     pub(crate) fn checks(&self, id: &str, seed: i64) -> bool {
         let mut hasher = DefaultHasher::new();
         (id, seed).hash(&mut hasher);
-        f64::from(hasher.finish() as u32) < self.checked * 2_f64.powi(32)
+        f64::from(hasher.finish() as u32) < self.checked_fraction * 2_f64.powi(32)
     }
 }
 

@@ -138,7 +138,7 @@ impl NodePrepared {
         } = &*self.suite.checkout;
         let NodeDirectives {
             flags,
-            uses_node_test,
+            mentions_node_test,
             imports_node_test,
             ..
         } = &self.directives;
@@ -153,7 +153,7 @@ impl NodePrepared {
         if is_plain {
             if runtime.is_node
                 && upstream.error_reporter == ErrorReporter::WhereUsed
-                && *uses_node_test
+                && *mentions_node_test
             {
                 words.extend(owned(&ERROR_REPORTER));
             }
@@ -510,7 +510,7 @@ pub struct NodeDirectives {
     /// The value of `// RLIMIT_AS:`, in bytes.
     pub address_space: Option<u64>,
     /// Whether the source contains `node:test` in quotes.
-    pub uses_node_test: bool,
+    pub mentions_node_test: bool,
     /// Whether the source imports or requires `node:test`.
     pub imports_node_test: bool,
 }
@@ -549,7 +549,7 @@ impl NodeDirectives {
             flags: words("Flags:"),
             env: words("Env:"),
             address_space: values(source, "RLIMIT_AS:").find_map(number),
-            uses_node_test: mentions().next().is_some(),
+            mentions_node_test: mentions().next().is_some(),
             imports_node_test: mentions().any(imports),
         }
     }
@@ -636,10 +636,13 @@ mod tests {
             (read.flags.join("|"), read.env.join("|")),
             ("--title='a|b'".into(), "A=1".into())
         );
-        assert_eq!((read.address_space, read.uses_node_test), (Some(42), false));
+        assert_eq!(
+            (read.address_space, read.mentions_node_test),
+            (Some(42), false)
+        );
         assert!(NodeDirectives::read("import `node:test`").imports_node_test);
         let mentioned = NodeDirectives::read("isBuiltin('node:test')");
-        assert!(mentioned.uses_node_test && !mentioned.imports_node_test);
+        assert!(mentioned.mentions_node_test && !mentioned.imports_node_test);
     }
 
     #[test]

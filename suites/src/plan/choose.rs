@@ -110,7 +110,7 @@ impl<'a> SelectionContext<'a> {
         let mut ignored = Vec::new();
         if is_all && previous_tests.is_empty() {
             self.check_all()?;
-            ignored = self.nested_suites();
+            ignored = self.nested_suite_warnings();
             let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
             let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
             if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
@@ -394,7 +394,7 @@ impl<'a> SelectionContext<'a> {
     }
 
     /// Returns a message for each `suite.toml` that is nested too deeply to define a suite.
-    fn nested_suites(&self) -> Vec<String> {
+    fn nested_suite_warnings(&self) -> Vec<String> {
         let others = self
             .directories
             .iter()

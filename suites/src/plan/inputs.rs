@@ -105,7 +105,7 @@ impl Tree {
         inputs
             .chosen
             .retain(|path| root.join(path).symlink_metadata().is_ok());
-        inputs.sort();
+        inputs.sort_and_dedup();
         Ok(inputs)
     }
 }
@@ -189,11 +189,11 @@ impl Inputs {
         self.main_programs.extend(main_programs);
         self.native |= native;
         self.builds.extend(builds);
-        self.sort();
+        self.sort_and_dedup();
     }
 
     /// Sorts the file lists and removes duplicates.
-    fn sort(&mut self) {
+    fn sort_and_dedup(&mut self) {
         for paths in [&mut self.chosen, &mut self.engines] {
             paths.sort();
             paths.dedup();

@@ -361,7 +361,7 @@ impl<'a> Instance<'a> {
             return true;
         }
         let excludes = |exclusion: &Exclusion| {
-            exclusion.names(test) && exclusion.variation == Some(self.name().variation())
+            exclusion.names_test(test) && exclusion.variation == Some(self.name().variation())
         };
         let has = |property: &TestProperty| match property {
             TestProperty::Variant(pattern) => match self.variant_name() {
@@ -464,9 +464,9 @@ impl<'a> Instance<'a> {
         }
         if suite.info.keeps_lang && !tree.keeps_lang() {
             let lang = tree.run.options.variables.get("LANG").map(String::as_str);
-            set_lang(&mut case.env, &mut case.unset_env, lang);
+            restore_lang(&mut case.env, &mut case.unset_env, lang);
             for setup in case.preparing_commands_mut() {
-                set_lang(&mut setup.env, &mut setup.unset_env, lang);
+                restore_lang(&mut setup.env, &mut setup.unset_env, lang);
             }
         }
         Ok(case)
@@ -547,7 +547,11 @@ impl<'a> Instance<'a> {
 }
 
 /// Restores the caller's LANG for a command, in a run that overrides it for V8's tests.
-fn set_lang(env: &mut BTreeMap<String, String>, unset_env: &mut Vec<String>, lang: Option<&str>) {
+fn restore_lang(
+    env: &mut BTreeMap<String, String>,
+    unset_env: &mut Vec<String>,
+    lang: Option<&str>,
+) {
     const LANG: &str = "LANG";
     if !env.contains_key(LANG) && !unset_env.iter().any(|name| name == LANG) {
         match lang {

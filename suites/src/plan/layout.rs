@@ -243,10 +243,10 @@ pub fn suite_of_file(file: &Path) -> Option<String> {
     })
 }
 
-/// Returns whether the test root `suites` contains a suite called `name`. Only checks which files
+/// Returns whether `test_root` contains a suite called `name`. Only checks which files
 /// exist, so this works even if the tree cannot be opened.
-pub fn has_suite(suites: &Path, name: &str) -> bool {
-    is_suite(&suites.join(name), name)
+pub fn has_suite(test_root: &Path, name: &str) -> bool {
+    is_suite(&test_root.join(name), name)
 }
 
 #[cfg(test)]

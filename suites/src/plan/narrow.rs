@@ -32,7 +32,7 @@ pub struct Exclusion {
 
 impl Exclusion {
     /// Whether the selector is exactly this test's name.
-    pub fn names(&self, test: Test<'_>) -> bool {
+    pub fn names_test(&self, test: Test<'_>) -> bool {
         self.selector.suite == test.suite.name
             && matches!(&self.selector.pattern, Pattern::Exact(name) if name == test.name)
     }
@@ -164,7 +164,7 @@ impl Narrowing {
     }
 
     /// Returns the filter for a suite's tests that are excluded in all variations.
-    pub fn excluded(&self, suite: &str) -> NameFilter {
+    pub fn exclusion_filter(&self, suite: &str) -> NameFilter {
         let of_suite =
             |(_, one): &(usize, &Exclusion)| one.selector.suite == suite && one.variation.is_none();
         let selectors = self.exclusions.iter().enumerate().filter(of_suite);
@@ -413,7 +413,7 @@ impl Tree {
                 self.variants
                     .iter()
                     .any(|selected| selected.name == variant)
-                    && self.tests().any(|test| exclusion.names(test))
+                    && self.tests().any(|test| exclusion.names_test(test))
             }
             None => {
                 self.test_files().excluding.contains(&index)

@@ -12,7 +12,7 @@ use super::narrow::Narrowing;
 use super::project::Project;
 use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
-use super::unused::{file_warnings, other_suites};
+use super::unused::{file_warnings, other_suites_warning};
 use super::upstream_suite::{QueryError, UpstreamQuerier};
 use crate::expectations::entries::Layer;
 use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_user_file};
@@ -134,7 +134,7 @@ impl Tree {
         for file in &expectation_files {
             warnings.extend(file_warnings(file, &suites, &directories, &all_variants));
             if are_suites_whole {
-                warnings.extend(other_suites(file, &suites, &known_suites));
+                warnings.extend(other_suites_warning(file, &suites, &known_suites));
             }
         }
         for suite in &suites {
@@ -155,7 +155,7 @@ impl Tree {
             }
             not_understood.extend_from_slice(&suite.status.base.not_understood);
         }
-        gaps.not_understood = not_understood.len();
+        gaps.not_understood_count = not_understood.len();
         warnings.extend(not_understood);
         Ok(Self {
             project,

@@ -87,8 +87,8 @@ impl PathResolver<'_> {
         if !dir.is_dir() {
             return None;
         }
-        let kind = self.project.loader(&dir, suite)?;
-        let pattern = kind.pattern(
+        let loader = self.project.loader(&dir, suite)?;
+        let pattern = loader.pattern(
             &dir,
             suite,
             TypedPath {

@@ -109,7 +109,7 @@ impl Products {
         for tree in &trees[1..] {
             gaps.missing.extend_from_slice(&tree.gaps.missing);
             gaps.unsupported.extend_from_slice(&tree.gaps.unsupported);
-            gaps.not_understood += tree.gaps.not_understood;
+            gaps.not_understood_count += tree.gaps.not_understood_count;
         }
         Ok(Self {
             trees,
@@ -445,7 +445,7 @@ impl Products {
     /// Returns a string with the number and a digest of the tests that are divided among the
     /// shards. It must be the same for all shards of a run, or some test may be in no shard. Reads
     /// the sources of test262's tests.
-    pub fn divided_tests(&self) -> String {
+    pub fn divided_tests_digest(&self) -> String {
         let mut count = 0;
         // A sum does not depend on the order in which a file system lists the tests.
         let mut digest = 0_u64;

@@ -98,24 +98,25 @@ impl Tree {
             let Pattern::Exact(name) = &selector.pattern else {
                 return None;
             };
-            Some(format!("{}/{name}", selector.suite)).filter(|path| self.unlisted(path).is_some())
+            Some(format!("{}/{name}", selector.suite))
+                .filter(|full_name| self.unlisted(full_name).is_some())
         });
         found.chain(unlisted).collect()
     }
 
     /// Explains one of [`Self::selected_names`]. Reads the files that the explanation refers to.
-    pub fn provenance(&self, path: &str) -> Option<Provenance> {
-        match self.tests().find(|test| test.full_name() == path) {
+    pub fn provenance(&self, full_name: &str) -> Option<Provenance> {
+        match self.tests().find(|test| test.full_name() == full_name) {
             Some(test) => Some(Explainer(test).provenance()),
             None => Some(Provenance {
-                excluded: Some(self.unlisted(path)?),
+                excluded: Some(self.unlisted(full_name)?),
                 ..Provenance::default()
             }),
         }
     }
 
-    fn unlisted(&self, path: &str) -> Option<Cause> {
-        let (suite, name) = path.split_once('/')?;
+    fn unlisted(&self, full_name: &str) -> Option<Cause> {
+        let (suite, name) = full_name.split_once('/')?;
         let suite = self.suite(suite)?;
         let cause = suite.kind.unlisted(name)?;
         if suite.has_test(name) {

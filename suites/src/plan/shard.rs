@@ -20,7 +20,7 @@ impl Instance<'_> {
             return true;
         };
         let deal = match tree.run.rules.sharding {
-            Sharding::Hash => return has_hash(shard, &self.id_up_to_variant()),
+            Sharding::Hash => return is_in_shard_by_hash(shard, &self.id_up_to_variant()),
             Sharding::Tests => deal_tests,
             Sharding::Instances => deal_instances_by_suite,
             Sharding::Files => deal_instances_by_file,
@@ -72,7 +72,7 @@ impl<'a> Test<'a> {
 }
 
 /// Whether an id belongs to a shard by V8's hash of it.
-fn has_hash(shard: Shard, id: &str) -> bool {
+fn is_in_shard_by_hash(shard: Shard, id: &str) -> bool {
     let count = u64::from(shard.count);
     shard.has_position(
         id.chars()

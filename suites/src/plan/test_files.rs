@@ -56,9 +56,9 @@ pub struct TestFiles {
     /// The indices of the selectors that matched a test.
     pub matched: BTreeSet<usize>,
     /// The number of tests that selectors matched.
-    pub selected: usize,
+    pub selected_count: usize,
     /// How many of those `--exclude` removed.
-    pub excluded: usize,
+    pub excluded_count: usize,
     /// The indices of the `--exclude` selectors that matched one of these tests.
     pub excluding: BTreeSet<usize>,
     /// Messages for the user from the walk.
@@ -100,13 +100,13 @@ impl TestFiles {
             names,
             list,
             matched,
-            selected,
-            excluded,
+            selected_count,
+            excluded_count,
             excluding,
             warnings,
             unreadable,
         } = self;
-        let exclusions = narrowing.excluded(&suite.name);
+        let exclusions = narrowing.exclusion_filter(&suite.name);
         let narrows = !narrowing.is_empty();
         let mut visit = |name: &str, key: TestKey| {
             let matches = |filter: &NameFilter, marks: &mut BTreeSet<usize>| {
@@ -122,9 +122,9 @@ impl TestFiles {
             if !matches(&suite.filter, matched) {
                 return;
             }
-            *selected += 1;
+            *selected_count += 1;
             if narrows && matches(&exclusions, excluding) {
-                *excluded += 1;
+                *excluded_count += 1;
                 return;
             }
             let outcomes = suite.outcomes(name, key);
@@ -180,8 +180,8 @@ impl TestFiles {
         self.names.push_str(&next.names);
         self.matched.extend(next.matched);
         self.excluding.extend(next.excluding);
-        self.selected += next.selected;
-        self.excluded += next.excluded;
+        self.selected_count += next.selected_count;
+        self.excluded_count += next.excluded_count;
         self.warnings.extend(next.warnings);
         self.unreadable = self.unreadable.or(next.unreadable);
         self

@@ -68,7 +68,7 @@ pub struct Gaps {
     pub refused: Vec<String>,
     /// The number of things that were not understood in a tree newer than the known versions. Each
     /// is also a warning.
-    pub not_understood: usize,
+    pub not_understood_count: usize,
 }
 
 impl Tree {
@@ -172,7 +172,7 @@ impl Tree {
     pub(super) fn nothing_left(&self) -> Option<OpenError> {
         let Self { narrowing, run, .. } = self;
         let found = self.test_files();
-        let any_selected = found.selected > 0 || !narrowing.dropped.is_empty();
+        let any_selected = found.selected_count > 0 || !narrowing.dropped.is_empty();
         if narrowing.is_empty() || !any_selected {
             return None;
         }
@@ -181,7 +181,7 @@ impl Tree {
             .chain(narrowing.dropped.iter().map(String::as_str))
             .collect();
         let variants = names(&self.variants);
-        let all_excluded = found.selected == found.excluded && !narrowing.any_filtered;
+        let all_excluded = found.selected_count == found.excluded_count && !narrowing.any_filtered;
         Some(narrowing.nothing_left(&run.options, all_excluded, &suites, &variants))
     }
 

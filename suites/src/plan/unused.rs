@@ -81,7 +81,11 @@ pub fn file_warnings(
 
 /// Returns a warning that lists the `known` suites that have expectations in `file` but are not in
 /// this run. Without it, all of the list's tests would appear to be checked.
-pub fn other_suites(file: &EntryFile, suites: &[Suite], known: &[String]) -> Option<String> {
+pub fn other_suites_warning(
+    file: &EntryFile,
+    suites: &[Suite],
+    known: &[String],
+) -> Option<String> {
     let is_in_run = |name: &str| suites.iter().any(|suite| suite.name == name);
     let mut names = BTreeSet::new();
     for entry in &file.entries {

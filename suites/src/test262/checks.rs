@@ -254,9 +254,9 @@ pub const WARM: [(HostCheck, &[HostCheck]); 3] = [
 ];
 
 /// The number of checks that share a warm engine. Some shells can create only a few realms.
-pub const WARM_GROUP: usize = 4;
+pub const WARM_GROUP_SIZE: usize = 4;
 
-/// Tests that leave state behind, each followed within the same [group](WARM_GROUP) by tests that
+/// Tests that leave state behind, each followed within the same [group](WARM_GROUP_SIZE) by tests that
 /// would observe it.
 const ISOLATION_CHECKS: [HostCheck; 10] = [
     passes(

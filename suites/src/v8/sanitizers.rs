@@ -28,7 +28,7 @@ pub fn environment(
     system: System,
 ) -> BTreeMap<String, String> {
     let is_classic = dialect.layout == Layout::PerMode;
-    let symbolizer = symbolizer(build, options, dialect, system);
+    let symbolizer = symbolizer_option(build, options, dialect, system);
     let mut variables: BTreeMap<&str, Vec<String>> = BTreeMap::new();
 
     // The options for coverage replace those of AddressSanitizer, as in V8.
@@ -128,7 +128,7 @@ fn separator(variable: &str) -> &'static str {
 }
 
 /// Returns the option that points to the tree's symbolizer, if it exists.
-fn symbolizer(
+fn symbolizer_option(
     build: &V8Build,
     options: &Options,
     dialect: &Dialect,

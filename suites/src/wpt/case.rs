@@ -119,7 +119,7 @@ impl WptPrepared {
                     self.add_script(path, query);
                 }
                 Err(error) => {
-                    let location = format!("{}:{line}", self.suite.in_tree(&self.file));
+                    let location = format!("{}:{line}", self.suite.recipe_path(&self.file));
                     let problem = format!("{location}: cannot read the script {url}: {error}");
                     self.problem.get_or_insert(problem);
                 }
@@ -243,7 +243,7 @@ fn script_object(suite: &WptSuite, path: &str, served: Option<&str>) -> [Part; 3
     let served = literal(served);
     [
         Part::Text(format!("\n{{path: {url}, served: {served}, text: \"")),
-        Part::QuotedFile(suite.in_tree(path)),
+        Part::QuotedFile(suite.recipe_path(path)),
         Part::Text("\"}, ".into()),
     ]
 }
@@ -282,7 +282,7 @@ fn driver_recipe(suite: &WptSuite, url: &str, keys: &str, scripts: Vec<Part>) ->
     let url = literal(Some(url));
     let mut parts = vec![
         Part::Text(format!("{}({functions}\n, {{root: \"", DRIVER.trim_end())),
-        Part::QuotedPath(suite.in_tree(".")),
+        Part::QuotedPath(suite.recipe_path(".")),
         Part::Text(format!("\", url: {url}, {keys}, harness: ")),
     ];
     parts.extend(script_object(suite, HARNESS, None));

@@ -41,7 +41,7 @@ pub struct WptSuite {
 impl WptSuite {
     /// Converts a path below the checkout to the form that recipes use: relative to the root, or
     /// absolute if it is outside the root.
-    pub fn in_tree(&self, path: &str) -> String {
+    pub fn recipe_path(&self, path: &str) -> String {
         let path = self.run.relative(&self.checkout).join(path);
         path.to_string_lossy().into_owned()
     }

@@ -39,7 +39,7 @@ fn a_tree_newer_than_what_is_known_hides_nothing() {
         !says("status:5: unknown"),
         "no word of any version: {warnings:?}"
     );
-    assert!(tree.gaps().not_understood >= 2, "{warnings:?}");
+    assert!(tree.gaps().not_understood_count >= 2, "{warnings:?}");
     let doubt = |name: &str| {
         let all = tree.entries().map(|entry| tree.case(entry.id).unwrap());
         all.filter(|case| case.name.name == name)

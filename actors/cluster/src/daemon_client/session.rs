@@ -125,7 +125,7 @@ impl DaemonSession {
     }
 
     /// Reports that this peer did not respond.
-    pub fn unresponsive(&self, peer: Fingerprint, reason: &str) {
+    pub fn inform_unresponsive(&self, peer: Fingerprint, reason: &str) {
         // Truncate the reason, or the daemon would reject the request.
         let reason = reason.chars().take(200).collect();
         self.inform(Question::Unresponsive { peer, reason });
@@ -187,8 +187,8 @@ impl KnownPeers {
         }
     }
 
-    /// Returns what has changed since the last call.
-    pub fn changes(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
+    /// Replaces the list with `peers`, and returns what has changed.
+    pub fn update(&mut self, peers: &[PeerView]) -> Vec<PeerChange> {
         let before = std::mem::replace(self, Self::new(peers));
         let lost = before
             .trusted
@@ -261,7 +261,7 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                 Some(Request::Inform(question)) => client.ask(question).await.map(drop),
             },
             _ = polls.tick(), if watcher.is_some() => client.peers().await.map(|peers| {
-                for change in known.changes(&peers) {
+                for change in known.update(&peers) {
                     if let Some(watcher) = &watcher {
                         watcher.do_send(change);
                     }
@@ -398,7 +398,7 @@ mod tests {
             view(4, false, false),
         ];
         let mut known = KnownPeers::new(&all);
-        assert_eq!(known.changes(&all), []);
+        assert_eq!(known.update(&all), []);
         // Peer 1 is barred, peer 2 has no chain, peer 3 is forgotten.
         let fewer = [
             view(1, true, true),
@@ -410,9 +410,9 @@ mod tests {
             key: Fingerprint([number; 32]),
             reason: reason.into(),
         });
-        assert_eq!(known.changes(&fewer), lost);
-        assert_eq!(known.changes(&fewer), []);
-        assert_eq!(known.changes(&all), []);
+        assert_eq!(known.update(&fewer), lost);
+        assert_eq!(known.update(&fewer), []);
+        assert_eq!(known.update(&all), []);
     }
 
     /// Regression: revoking beta also lost gamma, and nothing said why, or how to keep it.
@@ -426,7 +426,7 @@ mod tests {
         let mut gamma = named(2, "gamma");
         gamma.chain = vec![beta.fingerprint, gamma.fingerprint];
         let mut known = KnownPeers::new(&[beta, gamma]);
-        let changes = known.changes(&[view(1, false, true), view(2, false, false)]);
+        let changes = known.update(&[view(1, false, true), view(2, false, false)]);
         let [
             PeerChange::Distrusted { .. },
             PeerChange::Distrusted { reason, .. },
@@ -454,7 +454,7 @@ mod tests {
             key: gamma.fingerprint,
             reason,
         };
-        assert_eq!(KnownPeers::new(&[gamma]).changes(&[revoked]), [lost]);
+        assert_eq!(KnownPeers::new(&[gamma]).update(&[revoked]), [lost]);
     }
 
     #[test]
@@ -479,14 +479,14 @@ mod tests {
         };
         let mut known = KnownPeers::new(&at("10.0.0.1:9992", Some("left the network")));
         let here = at("10.0.0.1:9992", None);
-        assert_eq!(known.changes(&here), usable("10.0.0.1", "10.0.0.1:9992"));
-        assert_eq!(known.changes(&here), []);
+        assert_eq!(known.update(&here), usable("10.0.0.1", "10.0.0.1:9992"));
+        assert_eq!(known.update(&here), []);
         let local = at("[fe80::1%3]:9992", None);
         assert_eq!(
-            known.changes(&local),
+            known.update(&local),
             usable("fe80::1%3", "[fe80::1%3]:9992")
         );
-        assert_eq!(known.changes(&at("[fe80::1%3]:9992", Some("silent"))), []);
-        assert_eq!(known.changes(&local).len(), 1);
+        assert_eq!(known.update(&at("[fe80::1%3]:9992", Some("silent"))), []);
+        assert_eq!(known.update(&local).len(), 1);
     }
 }

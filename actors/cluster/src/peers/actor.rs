@@ -282,7 +282,7 @@ impl Peers {
                         .retain(|path| selection.root.join(path).symlink_metadata().is_ok());
                 }
                 let mut tree = starting_threads(|| scan(&selection, &mut cache))??;
-                let changed = watch.scanned(std::mem::take(&mut tree.scanned));
+                let changed = watch.record_scan(std::mem::take(&mut tree.scanned));
                 let bases = bases.as_ref().map(|dir| Bases::open(dir, &tree));
                 Ok(JobInputs::new(
                     platform,
@@ -438,7 +438,7 @@ impl Peers {
             Effect::Release { start, reason } => self.launchers.release(&start, reason),
             Effect::Unresponsive { key, reason } => {
                 if let Some(daemon) = &self.options.daemon {
-                    daemon.unresponsive(key, &reason);
+                    daemon.inform_unresponsive(key, &reason);
                 }
             }
             Effect::Role { peer, role } => self.report(EventKind::Peer(PeerUpdate { peer, role })),

@@ -82,7 +82,9 @@ impl Handler<Make> for CaseMaker {
         for lease in leases {
             let case = lease.make_case(&*self.cases);
             bytes += case.as_ref().map_or(0, |case| wire_size(case));
-            let changed = self.watch.on_peer(lease.test, case.as_deref().ok(), &sent);
+            let changed =
+                self.watch
+                    .changes_affecting_peer(lease.test, case.as_deref().ok(), &sent);
             made.push(MadeCase {
                 lease: lease.id,
                 case,

@@ -95,7 +95,7 @@ pub struct PairingCore {
     own: Fingerprint,
     random: fastrand::Rng,
     /// The number of the last dial.
-    dials: u64,
+    last_dial_number: u64,
     /// The machine that is being dialled, until the link is up.
     dialling: Option<DialTarget>,
     next_dial: Instant,
@@ -109,7 +109,7 @@ impl PairingCore {
         Self {
             own,
             random,
-            dials: 0,
+            last_dial_number: 0,
             dialling: None,
             next_dial: now,
             session: None,
@@ -139,9 +139,9 @@ impl PairingCore {
             (Input::Begin { seed, with }, _) => {
                 self.session = Some(PairingSession::new(now, seed, with));
                 // Ignore the result of any dial that is left over from an earlier session.
-                self.dials += 1;
+                self.last_dial_number += 1;
                 self.dialling = None;
-                self.next_dial = now + self.pause();
+                self.next_dial = now + self.random_delay();
             }
             (_, None) => {}
             (Input::End, Some(session)) => {
@@ -153,7 +153,7 @@ impl PairingCore {
                 session.message(now, self.own, link, message, effects);
             }
             (Input::Ended { link, end }, Some(session)) => {
-                if link == LinkId::Dialled(self.dials)
+                if link == LinkId::Dialled(self.last_dial_number)
                     && let Some(target) = self.dialling.take()
                 {
                     session.dial_failed(&target, &end);
@@ -170,7 +170,7 @@ impl PairingCore {
     }
 
     fn up(&mut self, now: Instant, link: LinkId, remote: RemoteMachine, effects: &mut Vec<Effect>) {
-        let dialled = link == LinkId::Dialled(self.dials);
+        let dialled = link == LinkId::Dialled(self.last_dial_number);
         if dialled {
             self.dialling = None;
         }
@@ -223,7 +223,7 @@ impl PairingCore {
     }
 
     fn handle_deadlines(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        let pause = self.pause();
+        let pause = self.random_delay();
         let Some(session) = self.session.as_mut().filter(|session| !session.is_over) else {
             return;
         };
@@ -243,10 +243,10 @@ impl PairingCore {
             self.next_dial = now + pause;
         } else if now >= self.next_dial
             && self.dialling.is_none()
-            && let Some(target) = session.target(self.dials)
+            && let Some(target) = session.target(self.last_dial_number)
         {
-            self.dials += 1;
-            let number = self.dials;
+            self.last_dial_number += 1;
+            let number = self.last_dial_number;
             let address = target.address;
             let expected = target.machine.key;
             effects.push(Effect::Connect {
@@ -260,7 +260,7 @@ impl PairingCore {
     }
 
     /// Returns a random delay, so that two machines do not keep dialling each other simultaneously.
-    fn pause(&mut self) -> Duration {
+    fn random_delay(&mut self) -> Duration {
         MAX_DIAL_DELAY.mul_f64(self.random.f64())
     }
 }

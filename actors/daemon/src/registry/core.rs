@@ -285,7 +285,7 @@ impl RegistryCore {
             Input::Tick => {
                 effects.extend(
                     self.neighbours
-                        .indirect_state(now, &self.table)
+                        .take_due_check(now, &self.table)
                         .map(Effect::FindUnconfirmed),
                 );
                 self.find(now, effects);

@@ -122,7 +122,7 @@ impl Neighbours {
 
     /// Returns the indirect state of the candidates, if it is time to compare it with the stored
     /// statements.
-    pub fn indirect_state(
+    pub fn take_due_check(
         &mut self,
         now: Instant,
         table: &RegistryTable,

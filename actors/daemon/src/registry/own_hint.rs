@@ -52,7 +52,7 @@ impl OwnHint {
     }
 
     /// Records that a peer sees this machine at `host`.
-    pub fn seen_at(&mut self, host: IpAddr) {
+    pub fn record_seen_at(&mut self, host: IpAddr) {
         if is_dialable_unicast(host) && !host.is_loopback() && !self.seen_at.contains(&host) {
             self.seen_at.insert(0, host);
             self.seen_at.truncate(MAX_SEEN_AT);

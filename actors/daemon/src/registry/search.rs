@@ -165,7 +165,7 @@ impl Search {
 
     /// If a request for hints is due, returns the neighbour to ask, and the hint serials known here
     /// for a sample of the missing peers.
-    pub fn request(
+    pub fn take_due_request(
         &mut self,
         now: Instant,
         table: &RegistryTable,

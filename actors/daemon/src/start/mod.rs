@@ -32,7 +32,7 @@ use crate::registry::{
 use crate::settings::{Settings, UdpSettings};
 use crate::status::{StatusDependencies, StatusHandler};
 use crate::work::{
-    self, ConfinementError, DaemonParts, Peers, WorkDependencies, WorkHandler, WorkSettings,
+    self, ConfinementError, DaemonParts, PeerDialler, WorkDependencies, WorkHandler, WorkSettings,
 };
 
 mod error;
@@ -204,7 +204,7 @@ impl Daemon {
 
         let daemon = DaemonParts {
             listening: Some(listeners.work),
-            peers: Peers::new(ports.work, addresses.work, registry.clone().recipient()),
+            dialler: PeerDialler::new(ports.work, addresses.work, registry.clone().recipient()),
             load: local.clone().recipient(),
             activity: status.clone().recipient(),
         };
@@ -212,7 +212,7 @@ impl Daemon {
             own,
             trusted,
             slots: settings.slots,
-            store_paths: settings.work_settings.store_paths(
+            store_settings: settings.work_settings.store_settings(
                 home.blobs(),
                 home.work(),
                 guest_user(),

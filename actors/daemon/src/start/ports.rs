@@ -121,7 +121,7 @@ impl Ports {
             ..common.clone()
         };
         let mut work = link::Settings {
-            outgoing: OUTGOING,
+            max_queued_bytes: OUTGOING,
             ..common.clone()
         };
         work.hello.confinement = confinement;

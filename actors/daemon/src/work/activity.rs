@@ -24,7 +24,7 @@ pub struct ActivityTracker {
 
 impl ActivityTracker {
     /// Records the state of a job.
-    pub fn job(&mut self, link: LinkId, job: JobActivity) {
+    pub fn record_job(&mut self, link: LinkId, job: JobActivity) {
         self.jobs.insert(link, job);
     }
 
@@ -35,7 +35,7 @@ impl ActivityTracker {
     }
 
     /// Records the progress of a local run; `None` when it has finished.
-    pub fn run(&mut self, link: LinkId, progress: Option<RunProgress>) {
+    pub fn record_run(&mut self, link: LinkId, progress: Option<RunProgress>) {
         if let Some(progress) = progress {
             self.runs.insert(link, progress);
         } else if let Some(last) = self.runs.remove(&link) {
@@ -44,7 +44,7 @@ impl ActivityTracker {
     }
 
     /// Records the size of the store.
-    pub fn store(&mut self, size: Option<StoreSize>) {
+    pub fn record_store_size(&mut self, size: Option<StoreSize>) {
         self.store = size;
     }
 
@@ -58,7 +58,7 @@ impl ActivityTracker {
 
     /// Takes a reading, given the number of `waiting` clients. Returns the activity if it has
     /// changed since the last reading.
-    pub fn read(&mut self, now: Instant, waiting: usize) -> Option<Activity> {
+    pub fn take_reading(&mut self, now: Instant, waiting: usize) -> Option<Activity> {
         let current = self
             .jobs
             .values()
@@ -98,31 +98,31 @@ mod tests {
         let start = Instant::now();
         let link = LinkId::Accepted(1);
         let at = |second| start + Duration::from_secs(second);
-        assert_eq!(tracker.read(at(0), 0), None);
+        assert_eq!(tracker.take_reading(at(0), 0), None);
         let here = TestTally {
             queued: 0,
             running: 2,
             ran: 10,
             unexpected: 1,
         };
-        tracker.run(
+        tracker.record_run(
             link,
             Some(RunProgress {
                 here,
                 ..RunProgress::default()
             }),
         );
-        let busy = tracker.read(at(1), 0).unwrap();
+        let busy = tracker.take_reading(at(1), 0).unwrap();
         assert_eq!((busy.tests, busy.per_minute, busy.own_runs), (here, 600, 1));
         tracker.job_ended(link, here);
-        tracker.run(link, None);
+        tracker.record_run(link, None);
         let tests = TestTally {
             ran: 20,
             unexpected: 2,
             ..TestTally::default()
         };
         let news: Vec<_> = (2..9)
-            .filter_map(|second| tracker.read(at(second), 0))
+            .filter_map(|second| tracker.take_reading(at(second), 0))
             .collect();
         assert_eq!(
             news.last(),
@@ -131,6 +131,6 @@ mod tests {
                 ..Activity::default()
             })
         );
-        assert_eq!(tracker.read(at(9), 0), None);
+        assert_eq!(tracker.take_reading(at(9), 0), None);
     }
 }

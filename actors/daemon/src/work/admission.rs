@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 use std::sync::Arc;
 
 use flotilla_execution::environment::is_passed_on;
-use flotilla_messages::packet::{Engine, Native, PacketError, SignedPacket, WorkPacket};
+use flotilla_messages::packet::{Engine, Native, PacketError, VerifiedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{Arg, Fingerprint, Part, Program, TestCase};
 use flotilla_store::engine::{Machine, runs_here};
@@ -60,7 +60,7 @@ pub enum AdmissionError {
 /// # Errors
 /// Returns the reason for the rejection.
 pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, AdmissionError> {
-    let SignedPacket { issuer, content } = SignedPacket::open(bytes)?;
+    let VerifiedPacket { issuer, content } = VerifiedPacket::open(bytes)?;
     if issuer != policy.client {
         return Err(AdmissionError::OtherIssuer(issuer));
     }

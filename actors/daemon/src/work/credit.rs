@@ -45,7 +45,7 @@ impl CreditEstimator {
     }
 
     /// Records that leases arrived only after slots had gone idle.
-    pub(super) fn starved(&mut self) {
+    pub(super) fn record_starvation(&mut self) {
         // Cap the count so that the shift in `credit` cannot overflow. Five doublings already reach
         // `MAX_QUEUE_SECONDS`.
         self.starved = (self.starved + 1).min(10);

@@ -49,7 +49,7 @@ pub const MAX_SERVED: usize = 4;
 
 /// Everything needed to connect to other peers' Work ports.
 #[derive(Clone)]
-pub struct Peers {
+pub struct PeerDialler {
     port: Port,
     /// The address that this daemon's Work port listens on.
     own_address: SocketAddr,
@@ -59,7 +59,7 @@ pub struct Peers {
     failures: Rc<RefCell<LogRateLimit<Fingerprint>>>,
 }
 
-impl Peers {
+impl PeerDialler {
     /// Creates a handle that dials the peers in `registry` from the port at `own_address`.
     pub fn new(port: Port, own_address: SocketAddr, registry: Recipient<GetWorkAddress>) -> Self {
         Self {
@@ -121,17 +121,17 @@ impl Fetcher {
     /// after [`StopFetch`].
     pub fn start(
         request: FetchRequest,
-        peers: &Peers,
+        dialler: &PeerDialler,
         inputs: StoreThread,
         ended: Recipient<Input>,
     ) -> Addr<Self> {
         let holder = request.holder;
-        let Peers {
+        let PeerDialler {
             port,
             registry,
             own_address,
             failures,
-        } = peers.clone();
+        } = dialler.clone();
         Self::create(move |context| {
             let found = wrap_future::<_, Self>(registry.send(GetWorkAddress(holder)));
             context.spawn(
@@ -387,7 +387,7 @@ pub struct Referrals {
 
 impl Referrals {
     /// Starts a round in which these blobs are requested.
-    pub fn wanted(&mut self, blobs: &[Digest]) {
+    pub fn begin_round(&mut self, blobs: &[Digest]) {
         self.wanted = blobs.iter().copied().collect();
     }
 
@@ -466,10 +466,10 @@ mod tests {
         let mut referrals = Referrals::default();
         let blob = [Digest([1; 32])];
         assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
-        referrals.wanted(&blob);
+        referrals.begin_round(&blob);
         assert!(matches!(referrals.refer(&[]), Referral::Refused(_)));
         assert_eq!(referrals.refer(&blob), Referral::Followed);
-        referrals.wanted(&blob);
+        referrals.begin_round(&blob);
         assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
     }
 
@@ -479,7 +479,7 @@ mod tests {
         for (complete, most) in [(true, MAX_FETCHES), (false, MAX_FAILURES)] {
             let mut referrals = Referrals::default();
             let mut dials = 0;
-            referrals.wanted(&blobs);
+            referrals.begin_round(&blobs);
             for blob in blobs.chunks(1) {
                 if referrals.refer(blob) == Referral::Followed {
                     dials += 1;

@@ -33,7 +33,7 @@ use walkdir::WalkDir;
 
 /// Where inputs are stored, and the limits of the store.
 #[derive(Clone, Debug)]
-pub struct StorePaths {
+pub struct StoreSettings {
     /// The directory of all clients' blobs.
     pub blobs: PathBuf,
     /// The directory with the workspaces of clients, and with the temporary directories of jobs.
@@ -169,9 +169,9 @@ pub struct StoreThread(Addr<InputStore>);
 
 impl StoreThread {
     /// Starts the thread. Nothing is opened before the first use.
-    pub fn start(paths: StorePaths) -> Self {
+    pub fn start(settings: StoreSettings) -> Self {
         Self(SyncArbiter::start(1, move || InputStore {
-            paths: paths.clone(),
+            settings: settings.clone(),
             store: None,
             jobs: BTreeMap::new(),
             begun: 0,
@@ -215,7 +215,7 @@ impl<T: 'static> Handler<Task<T>> for InputStore {
 
 /// The blob store, and the workspaces of the current jobs.
 pub struct InputStore {
-    paths: StorePaths,
+    settings: StoreSettings,
     store: Option<BlobStore>,
     jobs: BTreeMap<LinkId, StoreJob>,
     /// Number of jobs so far.
@@ -263,8 +263,8 @@ impl InputStore {
     /// process left behind.
     fn store(&mut self) -> Result<&mut BlobStore, StoreError> {
         if self.store.is_none() {
-            let store = BlobStore::open(&self.paths.blobs, self.paths.limit)?;
-            remove(&self.paths.work.join("tmp"));
+            let store = BlobStore::open(&self.settings.blobs, self.settings.limit)?;
+            remove(&self.settings.work.join("tmp"));
             self.store = Some(store);
         }
         self.store.as_mut().ok_or(StoreError::NoJob)
@@ -273,7 +273,7 @@ impl InputStore {
     /// Returns the size of the blob store without opening it, since its index uses memory.
     pub fn size(&self) -> StoreSize {
         let on_disk = || {
-            let entries = WalkDir::new(&self.paths.blobs)
+            let entries = WalkDir::new(&self.settings.blobs)
                 .into_iter()
                 .filter_map(|entry| entry.ok()?.metadata().ok());
             entries
@@ -286,18 +286,18 @@ impl InputStore {
                 .store
                 .as_ref()
                 .map_or_else(on_disk, |store| store.usage().used),
-            limit: self.paths.limit,
+            limit: self.settings.limit,
         }
     }
 
-    /// Returns a job, together with the blob store and the paths.
+    /// Returns a job, together with the blob store and the settings.
     fn job(
         &mut self,
         id: LinkId,
-    ) -> Result<(&mut StoreJob, &mut BlobStore, &StorePaths), StoreError> {
+    ) -> Result<(&mut StoreJob, &mut BlobStore, &StoreSettings), StoreError> {
         let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
         let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
-        Ok((job, store, &self.paths))
+        Ok((job, store, &self.settings))
     }
 
     /// Returns the missing parts of this client's tree, and creates the job if necessary. Returns
@@ -359,7 +359,7 @@ impl InputStore {
     /// call per level. Each call walks the known part again from the root. The call that finds no
     /// directory missing starts laying out the workspace and returns the missing files.
     fn find_missing(&mut self, id: LinkId) -> Result<Vec<Digest>, StoreError> {
-        let (job, store, paths) = self.job(id)?;
+        let (job, store, settings) = self.job(id)?;
         if let Some(update) = &job.update {
             // An earlier call found all directories present, and pinned them.
             let files = store.missing(update.tree().files.keys().copied());
@@ -401,7 +401,7 @@ impl InputStore {
         if let Some(before) = job.pin.replace(pin) {
             store.unpin(before);
         }
-        paths.retention.keep_free(&paths.work, store);
+        settings.retention.keep_free(&settings.work, store);
 
         // Directories are requested first, without any files. Files can be laid out as they arrive
         // only once the whole tree is known, which easily outweighs one round trip per level.
@@ -429,17 +429,17 @@ impl InputStore {
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
             none => none.insert(
-                Workspace::open(real_work_dir(paths)?.join(&job.name))?.owned_by(paths.user),
+                Workspace::open(real_work_dir(settings)?.join(&job.name))?.owned_by(settings.user),
             ),
         };
         let bytes = job.update.insert(workspace.begin(found)?).bytes_left();
-        if !paths.retention.could_hold(&paths.work, store, bytes) {
+        if !settings.retention.could_hold(&settings.work, store, bytes) {
             return Err(StoreError::TooLarge(bytes));
         }
         // The other jobs will need room, too.
         let to_come = self.jobs.values().map(StoreJob::bytes_needed).sum();
-        let (_, store, paths) = self.job(id)?;
-        paths.retention.make_room(&paths.work, store, to_come);
+        let (_, store, settings) = self.job(id)?;
+        settings.retention.make_room(&settings.work, store, to_come);
         Ok(files)
     }
 
@@ -630,8 +630,8 @@ impl InputStore {
     /// its temporary files. Returns `None` if blobs have disappeared from the store, or are
     /// damaged.
     pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<JobDirs>, StoreError> {
-        let (job, store, paths) = self.job(id)?;
-        let tmp = real_work_dir(paths)?.join("tmp").join(name);
+        let (job, store, settings) = self.job(id)?;
+        let tmp = real_work_dir(settings)?.join("tmp").join(name);
         create_private_dirs(&tmp).map_err(io_error("create the directory", &tmp))?;
         // Remove the directory left by an earlier attempt that found damaged blobs.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
@@ -640,9 +640,9 @@ impl InputStore {
         let (Some(workspace), Some(update)) = (&mut job.workspace, job.update.take()) else {
             return Err(StoreError::NoJob);
         };
-        if let Some(user) = paths.user {
+        if let Some(user) = settings.user {
             open_to_tests(user, workspace.root(), &tmp)
-                .map_err(io_error("open to tests", &paths.work))?;
+                .map_err(io_error("open to tests", &settings.work))?;
         }
         job.laid = Some(update.tree().clone());
         match workspace.finish(update, store) {
@@ -674,15 +674,15 @@ impl InputStore {
 
     /// Removes inputs that exceed the age or size limits, except those that jobs are using.
     fn sweep(&mut self) {
-        self.paths
+        self.settings
             .retention
-            .clean(&self.paths.work, self.store.as_mut());
+            .clean(&self.settings.work, self.store.as_mut());
     }
 
     /// Removes expired and excess inputs even if no job has opened the store. In that case the
     /// store is closed again afterwards, since its index uses memory.
     pub fn sweep_all(&mut self) {
-        let opens_temporarily = self.store.is_none() && self.paths.blobs.exists();
+        let opens_temporarily = self.store.is_none() && self.settings.blobs.exists();
         if opens_temporarily && let Err(error) = self.store() {
             log::warn!(target: "work", "{error}");
         }
@@ -733,10 +733,11 @@ impl InputStore {
 
 /// Returns the real path of the workspaces' directory. Tests see that path, so it is the one to
 /// replace in their output.
-fn real_work_dir(paths: &StorePaths) -> Result<PathBuf, StoreError> {
-    create_private_dirs(&paths.work).map_err(io_error("create the directory", &paths.work))?;
-    let found = paths.work.real_path();
-    found.map_err(io_error("find", &paths.work))
+fn real_work_dir(settings: &StoreSettings) -> Result<PathBuf, StoreError> {
+    create_private_dirs(&settings.work)
+        .map_err(io_error("create the directory", &settings.work))?;
+    let found = settings.work.real_path();
+    found.map_err(io_error("find", &settings.work))
 }
 
 /// Maps the outstanding files to their sizes in the tree.

@@ -88,9 +88,9 @@ impl WaitingPacks {
             Ok(stored)
         };
         let storing = async {
-            while let Some(put) = ready.recv().await {
-                on_stored(match put.await {
-                    Ok(Ok(put)) => store(put).await,
+            while let Some(task) = ready.recv().await {
+                on_stored(match task.await {
+                    Ok(Ok(pack_and_parts)) => store(pack_and_parts).await,
                     Ok(Err(error)) => Err(error.into()),
                     Err(_) => Err(StoreError::Stopped),
                 });

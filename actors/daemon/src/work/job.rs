@@ -36,7 +36,7 @@ use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSetup, detect};
 use flotilla_store::workspace::Workspace;
 
-use super::fetch::{FetchRequest, Fetcher, Peers, StopFetch};
+use super::fetch::{FetchRequest, Fetcher, PeerDialler, StopFetch};
 use super::input_store::{JobDirs, MissingInputs, StoreError, StoreThread, StoredPack};
 use super::intake::Intake;
 use super::session::{Effect, Input, Session};
@@ -66,7 +66,7 @@ pub struct SessionDeps {
     /// Number of tests that run concurrently.
     pub slots: NonZeroUsize,
     /// Where large blobs can be fetched. `None` in a worker.
-    pub peers: Option<Peers>,
+    pub dialler: Option<PeerDialler>,
 }
 
 /// The actor that serves one client, from the time it leaves the queue until its job is cleaned up.
@@ -390,7 +390,7 @@ impl CoreActor for WorkSession {
             } => {
                 let SessionDeps {
                     inputs,
-                    peers: Some(peers),
+                    dialler: Some(dialler),
                     settings,
                     ..
                 } = &*self.deps
@@ -410,7 +410,7 @@ impl CoreActor for WorkSession {
                 };
                 let ended = context.address().recipient();
                 self.fetchers
-                    .push(Fetcher::start(request, peers, inputs.clone(), ended));
+                    .push(Fetcher::start(request, dialler, inputs.clone(), ended));
             }
             Effect::Prepare => self.lay_out(context),
             Effect::Demand(demand) => self

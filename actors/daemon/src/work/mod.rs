@@ -75,8 +75,8 @@ mod settings;
 pub mod sharing;
 
 pub use admission::AdmissionPolicy;
-pub(crate) use fetch::Peers;
-pub use input_store::StorePaths;
+pub(crate) use fetch::PeerDialler;
+pub use input_store::StoreSettings;
 pub use job::{ConfinementError, confinement};
 pub use settings::{ClientTimeouts, OUTGOING, WorkSettings};
 
@@ -96,7 +96,7 @@ pub(crate) struct WorkDependencies {
     /// Number of tests that run concurrently.
     pub slots: u16,
     /// Where inputs are stored, and the limits of the store.
-    pub store_paths: StorePaths,
+    pub store_settings: StoreSettings,
     /// The settings of the Work port.
     pub settings: WorkSettings,
     /// How jobs are confined, or why they are rejected.
@@ -110,7 +110,7 @@ pub(crate) struct DaemonParts {
     /// The listener; `None` once the actor is stopping.
     pub listening: Option<Listening>,
     /// Where large blobs can be fetched.
-    pub peers: Peers,
+    pub dialler: PeerDialler,
     /// Receives the load that clients put on this machine.
     pub load: Recipient<ClientLoad>,
     /// Receives this machine's activity.
@@ -237,7 +237,7 @@ impl WorkHandler {
             own,
             trusted,
             slots,
-            store_paths,
+            store_settings,
             settings,
             confinement,
             daemon,
@@ -253,11 +253,11 @@ impl WorkHandler {
             machine: Arc::new(Machine::detect()),
             deps: Rc::new(SessionDeps {
                 trusted,
-                inputs: StoreThread::start(store_paths),
+                inputs: StoreThread::start(store_settings),
                 settings,
                 confinement,
                 slots: NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN),
-                peers: daemon.as_ref().map(|daemon| daemon.peers.clone()),
+                dialler: daemon.as_ref().map(|daemon| daemon.dialler.clone()),
             }),
             blob_transfers: Rc::new(()),
             waiting: BTreeMap::new(),
@@ -363,9 +363,9 @@ impl WorkHandler {
                         },
                         context,
                     );
-                    this.tracker.job(link, job);
+                    this.tracker.record_job(link, job);
                 }
-                if let Some(activity) = this.tracker.read(reactor_now(), this.waiting.len())
+                if let Some(activity) = this.tracker.take_reading(reactor_now(), this.waiting.len())
                     && let Some(daemon) = &this.daemon
                 {
                     daemon.activity.do_send(OwnActivity(activity));
@@ -376,7 +376,7 @@ impl WorkHandler {
 
     fn measure_store(&self, context: &mut Context<Self>) {
         let asked = wrap_future::<_, Self>(self.deps.inputs.ask(|store| Ok(store.size())));
-        context.spawn(asked.map(|size, this, _| this.tracker.store(size.ok())));
+        context.spawn(asked.map(|size, this, _| this.tracker.record_store_size(size.ok())));
     }
 
     /// Serves blobs to a peer in the background. Rejects the request if the ticket is invalid or
@@ -656,7 +656,7 @@ impl Handler<LocalRunProgress> for WorkHandler {
         LocalRunProgress(link, progress): LocalRunProgress,
         _: &mut Self::Context,
     ) {
-        self.tracker.run(link, progress);
+        self.tracker.record_run(link, progress);
     }
 }
 

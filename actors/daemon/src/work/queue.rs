@@ -145,7 +145,7 @@ impl ClientQueue {
     }
 
     /// Returns the number of clients that are served or waiting.
-    pub fn clients(&self) -> u16 {
+    pub fn client_count(&self) -> u16 {
         let clients = self.waiting.len() + self.serving.len();
         u16::try_from(clients).unwrap_or(u16::MAX)
     }
@@ -175,9 +175,9 @@ impl ClientQueue {
                 if self.draining {
                     effects.push(Effect::SendDraining(link));
                 }
-                self.next(effects);
+                self.serve_next(effects);
             }
-            Input::Left(link) => self.leave(link, effects),
+            Input::Left(link) => self.remove_waiting(link, effects),
             Input::Ready(link) => {
                 if let Some(key) = self.served(link).map(|serving| serving.key) {
                     self.recent.retain(|other| *other != key);
@@ -192,13 +192,13 @@ impl ClientQueue {
             }
             Input::SessionEnded(link) => {
                 self.serving.retain(|serving| serving.link != link);
-                self.next(effects);
+                self.serve_next(effects);
                 self.report_drained(effects);
             }
             Input::Running { link, running } => {
                 if let Some(serving) = self.served(link) {
                     serving.running = running;
-                    self.changed(effects);
+                    self.report_waiting_and_load(effects);
                 }
             }
             Input::Distrusted(key) => self.distrusted(key, effects),
@@ -218,7 +218,7 @@ impl ClientQueue {
                             .map(|client| Effect::SendDraining(client.link)),
                     );
                 }
-                self.next(effects);
+                self.serve_next(effects);
             }
             Input::Stop(reason) => {
                 self.stopped = true;
@@ -275,7 +275,7 @@ impl ClientQueue {
         let waiting = self.waiting.iter().filter(|client| client.key == key);
         let links: Vec<_> = waiting.map(|client| client.link).collect();
         for link in links {
-            self.leave(link, effects);
+            self.remove_waiting(link, effects);
             effects.push(Effect::Close {
                 link,
                 reason: CloseReason::Distrusted(String::new()),
@@ -286,16 +286,16 @@ impl ClientQueue {
     }
 
     /// Removes a client, if it is waiting.
-    fn leave(&mut self, link: LinkId, effects: &mut Vec<Effect>) {
+    fn remove_waiting(&mut self, link: LinkId, effects: &mut Vec<Effect>) {
         if let Some(place) = self.waiting.iter().position(|client| client.link == link) {
             self.waiting.remove(place);
             self.send_positions(effects);
-            self.changed(effects);
+            self.report_waiting_and_load(effects);
         }
     }
 
     /// Starts serving the next clients, while there are free places.
-    fn next(&mut self, effects: &mut Vec<Effect>) {
+    fn serve_next(&mut self, effects: &mut Vec<Effect>) {
         while self.serving.len() < self.max_served && !self.stopped && !self.draining {
             // Skip a client whose previous job is still being cleaned up: waiting for that
             // workspace is faster than laying out another one.
@@ -323,7 +323,7 @@ impl ClientQueue {
             effects.push(Effect::Begin(link));
         }
         self.send_positions(effects);
-        self.changed(effects);
+        self.report_waiting_and_load(effects);
     }
 
     /// Sends each waiting client the number of jobs ahead of it, if that has changed.
@@ -343,7 +343,7 @@ impl ClientQueue {
 
     /// Reports whether other clients are waiting, which enables the sessions' idle timeout, and
     /// reports the load for other daemons.
-    fn changed(&mut self, effects: &mut Vec<Effect>) {
+    fn report_waiting_and_load(&mut self, effects: &mut Vec<Effect>) {
         if !self.serving.is_empty() {
             effects.push(Effect::OthersWaiting(!self.waiting.is_empty()));
         }
@@ -354,7 +354,7 @@ impl ClientQueue {
             .fold(0, u16::saturating_add);
         let client_load = ClientLoad {
             running,
-            clients: self.clients(),
+            clients: self.client_count(),
             draining: self.draining,
         };
         if client_load != self.client_load {
@@ -655,9 +655,9 @@ mod tests {
                 let served = usize::from(bench.session.is_some());
                 let places = model.iter().enumerate().map(|(place, link)| (*link, (place + served) as u16));
                 prop_assert_eq!(&bench.ahead, &places.collect());
-                prop_assert_eq!(usize::from(bench.queue.clients()), model.len() + served);
+                prop_assert_eq!(usize::from(bench.queue.client_count()), model.len() + served);
                 if !stopped {
-                    prop_assert_eq!(bench.load.clients, bench.queue.clients());
+                    prop_assert_eq!(bench.load.clients, bench.queue.client_count());
                     prop_assert!(bench.session.is_none() || bench.others == Some(!model.is_empty()));
                 }
             }

@@ -497,7 +497,7 @@ impl Session {
     }
 
     fn want(&mut self, missing: &[Digest], effects: &mut Vec<Effect>) {
-        self.referrals.wanted(missing);
+        self.referrals.begin_round(missing);
         let wants = missing
             .chunks(MAX_WANTED)
             .map(|some| Effect::Send(WorkMessage::Want(some.to_vec())));
@@ -538,7 +538,7 @@ impl Session {
         // If leases arrive while a slot is idle, the credit was too small. The very first leases
         // are an exception.
         if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
-            self.estimator.starved();
+            self.estimator.record_starvation();
         }
         // Every lease is added to `out`, even one that is rejected, so that exactly one result is
         // sent for it. A lease waits in `queue` until `Sharing` allots it a slot.

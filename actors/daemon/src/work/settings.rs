@@ -10,7 +10,7 @@ use flotilla_sandbox::confine::JobNetwork;
 use flotilla_sandbox::limits::JobLimits;
 use flotilla_store::cleaning::Retention;
 
-use super::input_store::StorePaths;
+use super::input_store::StoreSettings;
 
 /// The maximum number of bytes queued for sending to one client: enough for the output of dozens of
 /// failing tests.
@@ -57,14 +57,19 @@ pub struct WorkSettings {
 impl WorkSettings {
     /// Combines these directories with the store's limits. `user` is the user that tests run as, if
     /// different from this process's.
-    pub fn store_paths(&self, blobs: PathBuf, work: PathBuf, user: Option<u32>) -> StorePaths {
+    pub fn store_settings(
+        &self,
+        blobs: PathBuf,
+        work: PathBuf,
+        user: Option<u32>,
+    ) -> StoreSettings {
         let retention = Retention {
             blob_age: self.store_age,
             workspace_age: self.workspace_age,
             workspace_limit: self.workspace_limit,
             free_disk: self.limits.free_disk,
         };
-        StorePaths {
+        StoreSettings {
             blobs,
             work,
             limit: self.store_limit,

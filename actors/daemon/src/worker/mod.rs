@@ -174,7 +174,7 @@ pub async fn serve_runner(
             reason: reason.into(),
         })
         .await;
-    if timeout(CLOSE_TIMEOUT, port.link.open.drained())
+    if timeout(CLOSE_TIMEOUT, port.link_settings.open.drained())
         .await
         .is_err()
     {
@@ -285,8 +285,8 @@ fn claim_sweep(lock: &File) -> bool {
 /// The Work handler, and the settings for its links.
 struct WorkPort {
     handler: Addr<WorkHandler>,
-    link: Rc<link::Settings>,
-    links: u64,
+    link_settings: Rc<link::Settings>,
+    last_link_number: u64,
 }
 
 impl WorkPort {
@@ -301,8 +301,8 @@ impl WorkPort {
             name: host_name(),
             ..Hello::for_this_build(slots.into())
         };
-        let link = Rc::new(link::Settings {
-            outgoing: work::OUTGOING,
+        let link_settings = Rc::new(link::Settings {
+            max_queued_bytes: work::OUTGOING,
             ..link::Settings::new(hello)
         });
         let own = Identity::anonymous().fingerprint();
@@ -311,7 +311,7 @@ impl WorkPort {
             own,
             trusted: TrustedKeys::from_iter([own]),
             slots,
-            store_paths: settings.store_paths(
+            store_settings: settings.store_settings(
                 partition.join("blobs"),
                 partition.join("work"),
                 confinement.user,
@@ -325,8 +325,8 @@ impl WorkPort {
         let handler = WorkHandler::new(dependencies, watch).start();
         let port = Self {
             handler,
-            link,
-            links: 0,
+            link_settings,
+            last_link_number: 0,
         };
         (port, died)
     }
@@ -361,9 +361,15 @@ impl WorkPort {
 
     /// Serves one link until it closes. Returns how it closed, if known.
     async fn serve(&mut self, stream: Box<dyn ByteStream>) -> Result<Option<End>, WorkerError> {
-        self.links += 1;
+        self.last_link_number += 1;
         let owner = self.handler.clone().recipient();
-        match Link::<WorkMessage>::run_over(self.links, stream, Rc::clone(&self.link), owner).await
+        match Link::<WorkMessage>::run_over(
+            self.last_link_number,
+            stream,
+            Rc::clone(&self.link_settings),
+            owner,
+        )
+        .await
         {
             Some(End::Closed(reason @ (CloseReason::Unfit(_) | CloseReason::StoreUnusable(_)))) => {
                 Err(WorkerError::Unfit(reason))

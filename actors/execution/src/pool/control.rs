@@ -88,7 +88,7 @@ impl Control {
     }
 
     /// Assigns the next slot number to the calling thread.
-    pub(super) fn next_slot(&self) -> usize {
+    pub(super) fn claim_slot(&self) -> usize {
         let mut state = self.state();
         state.taken_slots += 1;
         state.taken_slots - 1
@@ -356,7 +356,7 @@ mod tests {
     #[test]
     fn there_is_one_slot_for_each_thread() {
         let control = control();
-        assert!(control.switch(control.next_slot()).is_some());
-        assert!(control.switch(control.next_slot()).is_none());
+        assert!(control.switch(control.claim_slot()).is_some());
+        assert!(control.switch(control.claim_slot()).is_none());
     }
 }

@@ -69,7 +69,7 @@ pub fn debug(
     }
     let run = RunId::random();
     // Best-effort: a missing reaper only matters if the debugger leaves processes behind.
-    let _guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
+    let _guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Untouched);
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     case.prefix.splice(..0, debugger.iter().cloned());

@@ -175,7 +175,7 @@ impl SetupCommands {
     /// Returns the cached result of a command, or calls `run` if no result is cached yet. Blocks
     /// while another thread runs the same command. Returns `None` if the command was stopped, in
     /// which case it runs again for the next test that needs it.
-    pub(super) fn result(
+    pub(super) fn get_or_run(
         &self,
         command: &SetupCommand,
         run: impl FnOnce() -> SetupResult,
@@ -282,20 +282,20 @@ mod tests {
             timeout: Duration::from_secs(seconds),
         };
         let setups = SetupCommands::default();
-        assert_eq!(setups.result(&command(1), || None), None);
+        assert_eq!(setups.get_or_run(&command(1), || None), None);
         assert_eq!(
-            setups.result(&command(1), || Some(Err(SetupError::new(
+            setups.get_or_run(&command(1), || Some(Err(SetupError::new(
                 &command(1),
                 "no".into()
             )))),
             Some(Err(SetupError::new(&command(1), "no".into())))
         );
         assert_eq!(
-            setups.result(&command(1), || panic!("it has run")),
+            setups.get_or_run(&command(1), || panic!("it has run")),
             Some(Err(SetupError::new(&command(1), "no".into())))
         );
         assert_eq!(
-            setups.result(&command(2), || Some(Ok(()))),
+            setups.get_or_run(&command(2), || Some(Ok(()))),
             Some(Ok(())),
             "another command"
         );

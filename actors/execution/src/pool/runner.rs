@@ -45,7 +45,7 @@ impl ProcessRunner {
     /// Creates the runner of the next free slot of a pool.
     pub(super) fn new(control: Arc<Control>, event_sink: EventSink) -> Self {
         Self {
-            slot: control.next_slot(),
+            slot: control.claim_slot(),
             control,
             resources: None,
             event_sink,
@@ -68,7 +68,7 @@ impl Handler<RunNext> for ProcessRunner {
             return;
         };
         let id = test.id(lease);
-        let mut ending = self.answer(lease, test, alone);
+        let mut ending = self.run_lease(lease, test, alone);
         if let Some(review) = &self.control.setup.review {
             review(id, &mut ending);
         }
@@ -80,7 +80,7 @@ impl Handler<RunNext> for ProcessRunner {
 
 impl ProcessRunner {
     /// Returns a result for the lease, even if its test panics.
-    fn answer(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
+    fn run_lease(&mut self, lease: LeaseId, test: LeasedTest, alone: bool) -> LeaseResult {
         let id = test.id(lease);
         let control = Arc::clone(&self.control);
         let Some(switch) = control.switch(self.slot) else {
@@ -151,7 +151,7 @@ impl ProcessRunner {
         // free.
         drop(serial_lock);
         if let Some(resources) = &mut self.resources {
-            resources.scratch_dir.clear();
+            resources.scratch_dir.clear_test_dir();
         }
         result
     }

@@ -102,8 +102,8 @@ impl ScratchDir {
         self.slot
     }
 
-    /// Returns a directory for the test to write to, valid until [`Self::clear`]. Its name is short
-    /// because tests create sockets in it.
+    /// Returns a directory for the test to write to, valid until [`Self::clear_test_dir`]. Its name
+    /// is short because tests create sockets in it.
     pub(super) fn dir_for_test(&mut self) -> Result<&Path, ScratchError> {
         let path = self.scratch.join(self.slot.to_string());
         match scratch::make(&self.scratch).and_then(|()| scratch::make(&path)) {
@@ -135,7 +135,7 @@ impl ScratchDir {
     }
 
     /// Removes what a test has left in the directory that it was given.
-    pub(super) fn clear(&mut self) {
+    pub(super) fn clear_test_dir(&mut self) {
         let is_empty = |dir| fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none());
         if let Some(dir) = &self.test_dir.take()
             && !is_empty(dir)

@@ -141,8 +141,8 @@ impl StackCollector<'_> {
         let (debugger, output) = self.run_first(commands, deadline)?;
         let printed = output.stdout.text();
         // Skip the current frame, which gdb and lldb print before running any command.
-        let first_thread = printed.lines().skip_while(|line| !is_thread(line));
-        frames(first_thread).ok_or_else(|| no_frames_error(debugger, &output))
+        let from_first_thread = printed.lines().skip_while(|line| !is_thread(line));
+        frames(from_first_thread).ok_or_else(|| no_frames_error(debugger, &output))
     }
 
     /// Reruns the test in a debugger, and returns the stack at the point where `signal` kills it.

@@ -46,7 +46,7 @@ pub struct Settings {
     /// The size limits of a frame after Hello.
     pub limits: Limits,
     /// Maximum number of bytes queued for sending to one peer. A link that exceeds it is closed.
-    pub outgoing: usize,
+    pub max_queued_bytes: usize,
     /// Counts the open connections of these links.
     pub open: OpenConnections,
     /// Records of earlier links.
@@ -62,7 +62,7 @@ impl Settings {
             hello,
             timing: Timing::default(),
             limits: Limits::ESTABLISHED,
-            outgoing: 16 << 20,
+            max_queued_bytes: 16 << 20,
             open: OpenConnections::default(),
             records: LinkRecords::default(),
             level: log::Level::Info,
@@ -167,7 +167,7 @@ pub enum SendMessageError {
     /// The message does not fit in a frame.
     #[error(transparent)]
     Frame(#[from] EncodeError),
-    /// More than [`Settings::outgoing`] bytes are queued for the peer, so the link is closed.
+    /// More than [`Settings::max_queued_bytes`] bytes are queued for the peer, so the link is closed.
     #[error("the peer is not reading")]
     SendQueueFull,
 }
@@ -375,9 +375,12 @@ impl<M: WireMessage> Link<M> {
             Some(_) if end == End::PortProbe => log::debug!("{} ended: {end}", self.shown()),
             Some(permit) if !self.is_known_to_owner || (stranger && !end.is_graceful()) => {
                 let peer = self.secured.map(|(_, peer, _)| peer);
-                permit
-                    .gate()
-                    .refused(reactor_now(), self.address.clone(), peer, end.clone());
+                permit.gate().record_refusal(
+                    reactor_now(),
+                    self.address.clone(),
+                    peer,
+                    end.clone(),
+                );
             }
             // Rate-limit these, because anyone can make dials fail, for example by replaying a
             // trusted peer's datagrams from another address.
@@ -434,12 +437,12 @@ impl<M: WireMessage> Link<M> {
     /// Sends a small control frame. Failing to encode it is a local bug, and no reason to close the
     /// link.
     fn send<T: Serialize>(&mut self, message: &T) {
-        if let Err(error) = self.frame(message) {
+        if let Err(error) = self.queue_frame(message) {
             log::error!("{}: cannot encode: {error}", self.shown());
         }
     }
 
-    fn frame<T: Serialize>(&mut self, message: &T) -> Result<(), EncodeError> {
+    fn queue_frame<T: Serialize>(&mut self, message: &T) -> Result<(), EncodeError> {
         self.outgoing
             .append(|buffer| self.codec.encode(message, buffer))
     }
@@ -457,7 +460,7 @@ impl<M: WireMessage> Link<M> {
         }
     }
 
-    fn take(&mut self, frame: InboundFrame<M>, context: &mut Context<Self>) {
+    fn handle_frame(&mut self, frame: InboundFrame<M>, context: &mut Context<Self>) {
         let input = match frame {
             InboundFrame::Greeting(Greeting::Hello(hello)) => Input::Hello(hello),
             InboundFrame::Greeting(Greeting::Refused(refused)) => Input::Refused(refused),
@@ -567,7 +570,7 @@ impl<M: WireMessage> Handler<InboundFrame<M>> for Link<M> {
     type Result = ResponseActFuture<Self, NextRead>;
 
     fn handle(&mut self, frame: InboundFrame<M>, context: &mut Self::Context) -> Self::Result {
-        self.take(frame, context);
+        self.handle_frame(frame, context);
         if self.core.is_over() {
             self.arriving = None;
         }
@@ -601,9 +604,9 @@ impl<M: WireMessage> Handler<SendMessage<M>> for Link<M> {
         if !self.core.is_up() {
             return Err(SendMessageError::NotUp);
         }
-        self.frame(&Packet::Message(message))?;
+        self.queue_frame(&Packet::Message(message))?;
         let waiting = self.outgoing.waiting();
-        if waiting > self.settings.outgoing {
+        if waiting > self.settings.max_queued_bytes {
             self.input(Input::Broke(End::SendQueueFull(waiting)), context);
             return Err(SendMessageError::SendQueueFull);
         }

@@ -146,7 +146,13 @@ impl Gate {
     }
 
     /// Records a rejected connection, and logs it subject to a rate limit.
-    pub fn refused(&self, now: Instant, address: Endpoint, peer: Option<Fingerprint>, end: End) {
+    pub fn record_refusal(
+        &self,
+        now: Instant,
+        address: Endpoint,
+        peer: Option<Fingerprint>,
+        end: End,
+    ) {
         let mut state = self.state.borrow_mut();
         state.refused += 1;
         if let Some(suppressed) = state.log.pass(now, source(&address)) {
@@ -585,7 +591,7 @@ mod tests {
     fn refusals_are_remembered_up_to_a_number() {
         let gate = Gate::new(Quotas::default());
         for port in 0..100 {
-            gate.refused(
+            gate.record_refusal(
                 Instant::now(),
                 Endpoint::Tcp(([10, 0, 0, 1], port).into()),
                 None,

@@ -204,7 +204,7 @@ async fn accept<M: WireMessage>(
         let (address, socket) = match listener.next().await {
             Ok((address, Ok(socket))) => (address, socket),
             Ok((address, Err(end))) => {
-                gate.refused(reactor_now(), address, None, end);
+                gate.record_refusal(reactor_now(), address, None, end);
                 continue;
             }
             // The client has already closed the connection.

@@ -12,7 +12,7 @@
 //! completes the handshake before the server has checked the client's key.
 //!
 //! Each link's memory is bounded: one frame being read, one message in flight to the owner (the
-//! link resumes reading only once the owner has handled it), and [`Settings::outgoing`] bytes for a
+//! link resumes reading only once the owner has handled it), and [`Settings::max_queued_bytes`] bytes for a
 //! peer that is not reading.
 //!
 //! [`Link`] is the actor for one connection, and drives the state machine [`LinkCore`]. [`Tls`]

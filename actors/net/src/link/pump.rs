@@ -55,7 +55,7 @@ pub async fn pump<M: WireMessage, H>(
                             Closing::Immediately
                         }
                     },
-                    how = closed(&outgoing) => how,
+                    how = linger_after_close(&outgoing) => how,
                     () = &mut reading => {
                         // The reader has reported the end to the actor, which now closes the link.
                         match timeout(LINGER, &mut writing).await {
@@ -74,7 +74,7 @@ pub async fn pump<M: WireMessage, H>(
 }
 
 /// Waits until the link is closed, plus the grace period for sending the queued bytes.
-async fn closed(outgoing: &Outgoing) -> Closing {
+async fn linger_after_close(outgoing: &Outgoing) -> Closing {
     if outgoing.closed().await == Closing::Sent {
         tokio::time::sleep(LINGER).await;
     }

@@ -203,7 +203,9 @@ impl TrustCore {
                 self.settled = None;
                 Ok(())
             }
-            Input::Statement { from, statement } => self.statement(now, from, statement, effects),
+            Input::Statement { from, statement } => {
+                self.handle_statement(now, from, statement, effects)
+            }
             Input::Announced { issuer, serial } => {
                 self.fetch_newer(issuer, serial, None, effects);
                 Ok(())
@@ -365,7 +367,7 @@ impl TrustCore {
 
     /// Verifies a statement against what is known, keeps it, and passes it on to the other
     /// neighbours.
-    fn statement(
+    fn handle_statement(
         &mut self,
         now: u64,
         from: Option<Fingerprint>,
@@ -375,7 +377,7 @@ impl TrustCore {
         let issuer = statement.issuer();
         let serial = statement.content().serial;
         if issuer == self.own_fingerprint {
-            return self.own_statement(now, &statement, effects);
+            return self.handle_own_statement(now, &statement, effects);
         }
         if self.barred.contains(&issuer) {
             return Err(Refusal::Barred(issuer));
@@ -411,7 +413,7 @@ impl TrustCore {
         // the key is trusted again.
         let is_trusted = self.trusted.contains(&issuer);
         if !is_trusted && !self.statements.contains_key(&issuer) {
-            return self.stranger(issuer, statement, effects);
+            return self.handle_stranger_statement(issuer, statement, effects);
         }
 
         log::debug!("keeping statement {serial} of {issuer}");
@@ -437,7 +439,7 @@ impl TrustCore {
 
     /// Records, in memory only, that an untrusted key trusts this machine. The rest of the
     /// statement is ignored.
-    fn stranger(
+    fn handle_stranger_statement(
         &mut self,
         issuer: Fingerprint,
         statement: SignedStatement,
@@ -463,7 +465,7 @@ impl TrustCore {
     }
 
     /// Handles a statement that is signed with this machine's key but was received from elsewhere.
-    fn own_statement(
+    fn handle_own_statement(
         &mut self,
         now: u64,
         statement: &SignedStatement,

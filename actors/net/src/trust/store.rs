@@ -222,12 +222,12 @@ impl TrustStore {
     fn input_from(&mut self, from: Option<Fingerprint>, input: Input, context: &mut Context<Self>) {
         let (_, refusal) = self.input(input, context);
         if let Some(refusal) = refusal {
-            self.refused(from, &refusal);
+            self.log_refusal(from, &refusal);
         }
     }
 
     /// Verifies and handles a statement that arrived on the link to `from`.
-    fn statement(&mut self, from: Fingerprint, bytes: &[u8], context: &mut Context<Self>) {
+    fn handle_statement(&mut self, from: Fingerprint, bytes: &[u8], context: &mut Context<Self>) {
         // Every neighbour sends a copy, and copies must not use up the issuer's rate limit.
         if self.trust.core().holds(bytes) {
             return;
@@ -238,7 +238,7 @@ impl TrustStore {
                 self.input_from(from, Input::Statement { from, statement }, context);
             }
             Ok(statement) => self.ask_later(from, statement.issuer(), context),
-            Err(error) => self.refused(Some(from), &error),
+            Err(error) => self.log_refusal(Some(from), &error),
         }
     }
 
@@ -303,7 +303,7 @@ impl TrustStore {
         self.unsaved_reason = Some(why);
     }
 
-    fn refused(&mut self, from: Option<Fingerprint>, why: &dyn std::fmt::Display) {
+    fn log_refusal(&mut self, from: Option<Fingerprint>, why: &dyn std::fmt::Display) {
         let Some(suppressed) = self.log.pass(Instant::now(), from) else {
             return;
         };
@@ -335,7 +335,7 @@ impl TrustStore {
         let why = format!(
             "{issuer} publishes statements too fast; its latest one will be requested later"
         );
-        self.refused(Some(from), &why);
+        self.log_refusal(Some(from), &why);
         run_later(context, REQUEST_DELAY, move |this, _| {
             this.pending_requests.remove(&issuer);
             this.orders.do_send(TrustOrder::Ask {
@@ -455,7 +455,7 @@ impl Handler<TrustInput> for TrustStore {
 
     fn handle(&mut self, input: TrustInput, context: &mut Self::Context) {
         match input {
-            TrustInput::Statement { from, bytes } => self.statement(from, &bytes, context),
+            TrustInput::Statement { from, bytes } => self.handle_statement(from, &bytes, context),
             TrustInput::Listed { from, serials } => {
                 let serials = serials
                     .into_iter()

@@ -72,7 +72,7 @@ impl Site {
             priority: 7,
             jobs: NonZeroU16::MIN,
             cache: CacheUse::Off,
-            digests: None,
+            digest_cache_dir: None,
             builtin: vec![runner.into()],
             binaries: None,
         };

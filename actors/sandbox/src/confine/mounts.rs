@@ -59,11 +59,11 @@ pub(super) fn change_root(
     };
     // The tests may run as another user, who must be able to traverse the new directories.
     let mask = umask(Mode::from_raw_mode(0o022));
-    empty_root(size).doing("mount a root directory")?;
+    pivot_to_empty_root(size).doing("mount a root directory")?;
     // The kernel only allows a new /proc mount while the machine's /proc is fully visible, so do
     // this before the old root is unmounted.
     mount_new("proc", "/proc", MountFlags::NODEV | MountFlags::NOEXEC, "").doing("mount /proc")?;
-    devices().doing("set up /dev")?;
+    set_up_devices().doing("set up /dev")?;
     // Parents are visited before their children. A path with the same permission as its parent is
     // already mounted.
     for (path, permission) in &visible.paths {
@@ -91,7 +91,7 @@ pub(super) fn change_root(
         .filter(|path| path.exists() && !path.is_symlink())
     {
         mount_bind_recursive(path, path)
-            .and_then(|()| read_only(path))
+            .and_then(|()| remount_read_only(path))
             .doing(format_args!("make {} read-only", path.display()))?;
     }
     for (alias, real) in &visible.aliases {
@@ -112,10 +112,10 @@ fn freeze_root(dir: &Path) -> io::Result<()> {
     for temporary in [TEMP_DIR, SPARE_CACHE_DIR] {
         mount_new("tmpfs", temporary, MountFlags::NODEV, "mode=1777")?;
     }
-    Ok(read_only(Path::new("/"))?)
+    Ok(remount_read_only(Path::new("/"))?)
 }
 
-fn empty_root(size: Option<u64>) -> io::Result<()> {
+fn pivot_to_empty_root(size: Option<u64>) -> io::Result<()> {
     mount_change(
         "/",
         MountPropagationFlags::PRIVATE | MountPropagationFlags::REC,
@@ -138,7 +138,7 @@ fn empty_root(size: Option<u64>) -> io::Result<()> {
     })
 }
 
-fn devices() -> io::Result<()> {
+fn set_up_devices() -> io::Result<()> {
     // All namespaces allocate terminals from one shared pool, so cap how many a job can take.
     mount_new(
         "devpts",
@@ -205,7 +205,7 @@ fn protect(visible: &Visible) -> Result<(), ConfineError> {
         if matches!(visible.permission(&point), None | Some(Permission::Write)) {
             continue;
         }
-        match read_only(&point) {
+        match remount_read_only(&point) {
             // Another mount or an inaccessible directory already hides it from tests.
             Err(Errno::ACCESS | Errno::NOENT | Errno::INVAL)
                 if !visible.paths.contains_key(&point) => {}
@@ -215,7 +215,7 @@ fn protect(visible: &Visible) -> Result<(), ConfineError> {
     Ok(())
 }
 
-fn read_only(point: &Path) -> Result<(), Errno> {
+fn remount_read_only(point: &Path) -> Result<(), Errno> {
     // A user namespace may not clear the mount flags that it inherited, so preserve them.
     let before = statvfs(point)?.f_flag;
     let mut flags = MountFlags::BIND | MountFlags::RDONLY | MountFlags::NOSUID;

@@ -86,7 +86,7 @@ impl Visible {
             .filter_map(|dir| Path::new(dir).real_path().ok())
             .collect();
         for path in INSTALLED {
-            if let Ok(real) = visible.resolve(path.as_ref()) {
+            if let Ok(real) = visible.resolve_and_add_alias(path.as_ref()) {
                 visible.add_without(real, &hidden);
             }
         }
@@ -104,7 +104,7 @@ impl Visible {
         for (path, permission) in devices.chain(read) {
             if is_in_writable(path) {
                 visible.protected.push(path.to_owned());
-            } else if let Ok(real) = visible.resolve(path) {
+            } else if let Ok(real) = visible.resolve_and_add_alias(path) {
                 visible.paths.insert(real, permission);
             }
         }
@@ -113,7 +113,7 @@ impl Visible {
                 continue;
             }
             let real = visible
-                .resolve(path.as_ref())
+                .resolve_and_add_alias(path.as_ref())
                 .doing(format_args!("find {}", path.display()))?;
             visible.paths.insert(real, Permission::Write);
         }
@@ -188,7 +188,7 @@ impl Visible {
         }
     }
 
-    fn resolve(&mut self, path: &Path) -> std::io::Result<PathBuf> {
+    fn resolve_and_add_alias(&mut self, path: &Path) -> std::io::Result<PathBuf> {
         let real = path.real_path()?;
         if real != path {
             self.aliases.insert(path.to_owned(), real.clone());
@@ -211,7 +211,7 @@ impl Visible {
             if entry.is_symlink() {
                 // Recreate the link as an alias, which works if its target is visible. Dangling
                 // links are skipped.
-                let _ = self.resolve(&entry);
+                let _ = self.resolve_and_add_alias(&entry);
             } else if !hidden.contains(&entry) && (entry.is_dir() || entry.is_file()) {
                 self.add_without(entry, hidden);
             }

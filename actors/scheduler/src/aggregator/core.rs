@@ -122,11 +122,13 @@ impl AggregatorCore {
                 self.cause.get_or_insert(cause);
             }
             AggregatorMsg::GivenUp(error) => {
-                self.progress.left(error.test, None);
+                self.progress.record_left_executor(error.test, None);
                 self.stopped.get_or_insert(StopReason::Infrastructure);
                 self.infra_errors.push(error);
             }
-            AggregatorMsg::Left { test, runs_on } => self.progress.left(test, runs_on),
+            AggregatorMsg::Left { test, runs_on } => {
+                self.progress.record_left_executor(test, runs_on)
+            }
             AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
             AggregatorMsg::Over { not_run, all_found } => {
                 let end = self.finish(now, not_run, all_found);

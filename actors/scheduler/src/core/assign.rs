@@ -43,7 +43,7 @@ impl SchedulerCore {
     /// many as its credit allows. Towards the end, it receives a share of the remaining tests
     /// proportional to its rate, so that all executors finish at the same time.
     pub(super) fn assign(&mut self, now: Instant) {
-        let Some(supply) = self.supply(now) else {
+        let Some(supply) = self.assess_supply(now) else {
             return;
         };
         let offer = |(id, executor)| self.offer(now, supply, id, executor);
@@ -56,7 +56,7 @@ impl SchedulerCore {
 
     /// Like [`Self::assign`], for a single executor.
     pub(super) fn assign_to(&mut self, now: Instant, id: ExecutorId) {
-        if let Some(supply) = self.supply(now)
+        if let Some(supply) = self.assess_supply(now)
             && let Some(executor) = self.executors.get(id)
             && let Some(Offer { limit, .. }) = self.offer(now, supply, id, executor)
         {
@@ -65,7 +65,7 @@ impl SchedulerCore {
     }
 
     /// Determines whether tests are plentiful or short. Returns `None` if no test is queued.
-    fn supply(&mut self, now: Instant) -> Option<Supply> {
+    fn assess_supply(&mut self, now: Instant) -> Option<Supply> {
         let waiting = self.table.ready(|group| self.leases.is_free(group))
             + self.refusals.waiting()
             + self.confirmations.waiting();

@@ -80,7 +80,7 @@ impl BaselineOk {
 
     /// Decides whether a test that ran on a peer must also run locally. Only this machine has the
     /// baseline, and it might otherwise never receive a passing test to check it with.
-    pub(super) fn reclaim(&mut self, attempt: &Attempt) -> bool {
+    pub(super) fn try_reclaim(&mut self, attempt: &Attempt) -> bool {
         let LeaseResult::Judged(judged) = &attempt.ending else {
             return false;
         };

@@ -183,7 +183,7 @@ impl SchedulerCore {
                 self.compare(index, effects);
             }
         } else if let Place::Peer(peer) = &attempt.place
-            && let Some(purpose) = self.purpose_of_confirmation(index, peer, &attempt)
+            && let Some(purpose) = self.select_for_confirmation(index, peer, &attempt)
         {
             let rounds = MAX_ROUNDS + self.reruns.count_for(&attempt) as usize;
             let confirmation =
@@ -195,7 +195,7 @@ impl SchedulerCore {
     }
 
     /// Decides whether to hold a peer's result, and why.
-    fn purpose_of_confirmation(
+    fn select_for_confirmation(
         &mut self,
         index: Index,
         peer: &str,
@@ -224,7 +224,7 @@ impl SchedulerCore {
             // Always confirm a skip: the peer may just lack what the test needs, which would go
             // unnoticed because skips don't fail the run.
             Class::Skipped if runs_locally => Some(Confirmer::ThisMachine),
-            Class::Expected if runs_locally && self.baseline_ok.reclaim(attempt) => {
+            Class::Expected if runs_locally && self.baseline_ok.try_reclaim(attempt) => {
                 return Some(Purpose::TryBaseline);
             }
             _ if attempt.is_cached() => None,

@@ -111,7 +111,7 @@ impl Leases {
     }
 
     /// Returns the executors whose withdrawn leases have blocked a group for at least `timeout`.
-    pub(super) fn overdue_withdrawals(
+    pub(super) fn tick_hand_back_waits(
         &mut self,
         now: Instant,
         timeout: Duration,
@@ -317,12 +317,12 @@ mod tests {
         let (lease, _) = leases.add(now, ALICE, 7, Some(group));
         let timeout = MAX_TICK;
         assert!(
-            leases.overdue_withdrawals(now, Duration::ZERO).is_empty(),
+            leases.tick_hand_back_waits(now, Duration::ZERO).is_empty(),
             "it is live"
         );
         leases.withdraw(lease);
-        assert!(!leases.is_free(group) && leases.overdue_withdrawals(now, timeout).is_empty());
-        assert_eq!(leases.overdue_withdrawals(now + timeout, timeout), [ALICE]);
+        assert!(!leases.is_free(group) && leases.tick_hand_back_waits(now, timeout).is_empty());
+        assert_eq!(leases.tick_hand_back_waits(now + timeout, timeout), [ALICE]);
         leases.remove_answered(ALICE, lease);
         assert!(leases.is_free(group) && leases.is_free(TestGroup::named("other")));
     }

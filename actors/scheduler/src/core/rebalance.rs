@@ -324,7 +324,7 @@ impl SchedulerCore {
         now: Instant,
         effects: &mut Vec<Effect>,
     ) {
-        for executor in self.leases.overdue_withdrawals(now, HAND_BACK_TIMEOUT) {
+        for executor in self.leases.tick_hand_back_waits(now, HAND_BACK_TIMEOUT) {
             if let Place::Peer(peer) = self.executors.place(executor) {
                 self.quarantine(&peer, "it did not stop a withdrawn test", effects);
             }

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, Pack, Unpacked};
-use flotilla_os::checksummed::{Magic, array, take};
+use flotilla_os::checksummed::{Magic, take, take_array};
 use flotilla_os::files::FileStamp;
 use flotilla_os::is_damage;
 use rayon::prelude::*;
@@ -303,11 +303,11 @@ fn parse_body(bytes: &[u8], name: &Digest) -> Option<Body> {
 
 /// Reads the unpacked size and the number of entries that follow.
 fn parse_header(body: &mut &[u8]) -> Option<(u32, usize)> {
-    if array(body)? != MAGIC {
+    if take_array(body)? != MAGIC {
         return None;
     }
-    let unpacked = u32::from_be_bytes(array(body)?);
-    let count = u32::from_be_bytes(array(body)?) as usize;
+    let unpacked = u32::from_be_bytes(take_array(body)?);
+    let count = u32::from_be_bytes(take_array(body)?) as usize;
     (count <= MAX_BLOBS).then_some((unpacked, count))
 }
 
@@ -316,14 +316,14 @@ fn entries(bytes: &[u8]) -> Option<(BlobList, &[u8])> {
     let mut body = bytes;
     let (_, count) = parse_header(&mut body)?;
     let mut listed = take(&mut body, count * ENTRY_SIZE)?;
-    let checksum = array(&mut body)?;
+    let checksum = take_array(&mut body)?;
     if Digest::from_content(bytes.get(..HEADER_SIZE + count * ENTRY_SIZE)?).0 != checksum {
         return None;
     }
     let mut list = Vec::with_capacity(count);
     while !listed.is_empty() {
-        let digest = Digest(array(&mut listed)?);
-        list.push((digest, u32::from_be_bytes(array(&mut listed)?).into()));
+        let digest = Digest(take_array(&mut listed)?);
+        list.push((digest, u32::from_be_bytes(take_array(&mut listed)?).into()));
     }
     Some((list, body))
 }

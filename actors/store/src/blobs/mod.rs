@@ -514,7 +514,7 @@ impl BlobStore {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub fn check(&mut self, digest: &Digest) -> Result<bool, BlobError> {
+    pub fn verify_or_discard(&mut self, digest: &Digest) -> Result<bool, BlobError> {
         let Some(BlobLocation { unit, size, .. }) = self.index.location(digest) else {
             return Ok(false);
         };

@@ -59,10 +59,10 @@ pub enum RequirementsError {
     #[error(transparent)]
     Elf(#[from] ElfError),
     /// An engine runs with a C library that is not the system's.
-    #[error("send {} with its own C library {}", engine.display(), library.display())]
+    #[error("send {} with its own C library {}", needed_by.display(), library.display())]
     OwnCLibrary {
         /// The program or library that loads it.
-        engine: PathBuf,
+        needed_by: PathBuf,
         /// The C library.
         library: PathBuf,
     },
@@ -122,7 +122,7 @@ pub fn requirements(
             }
             if C_LIBRARY.iter().any(|part| name.starts_with(part)) {
                 return Err(RequirementsError::OwnCLibrary {
-                    engine: path,
+                    needed_by: path,
                     library: library.path,
                 });
             }

@@ -48,8 +48,8 @@ struct FileState {
     /// replace it.
     base: Option<File>,
     difference: Option<Arc<[u8]>>,
-    /// Whether the new version is in the cache.
-    is_kept: bool,
+    /// Whether caching the new version was attempted, successfully or not.
+    keep_attempted: bool,
 }
 
 /// A file in the cache.
@@ -122,12 +122,12 @@ impl Bases {
         state: &mut FileState,
     ) -> io::Result<()> {
         let earlier = base.and_then(|base| Some((base, state.base.take()?)));
-        let was_kept = std::mem::replace(&mut state.is_kept, true);
-        if was_kept && earlier.is_none() {
+        let was_attempted = std::mem::replace(&mut state.keep_attempted, true);
+        if was_attempted && earlier.is_none() {
             return Ok(());
         }
         let content = read_verified(open_unfollowed(&source.path)?, blob)?;
-        if !was_kept && let Err(error) = self.keep(key_of(&source.path), blob, &content) {
+        if !was_attempted && let Err(error) = self.keep(key_of(&source.path), blob, &content) {
             log::info!("cannot keep a copy of {}: {error}", source.path.display());
         }
         if let Some((base, file)) = earlier {

@@ -54,7 +54,7 @@ impl StatCache {
         let path = path.into();
         let body = checksummed::read(&path, &MAGIC).unwrap_or_default();
         let (records, _) = body.as_chunks::<RECORD_SIZE>();
-        let records = records.iter().filter_map(|bytes| read(bytes)).collect();
+        let records = records.iter().filter_map(|bytes| decode(bytes)).collect();
         Self {
             path,
             records,
@@ -71,7 +71,7 @@ impl StatCache {
         if !self.changed {
             return Ok(());
         }
-        let body: Vec<_> = self.records.iter().flat_map(write).collect();
+        let body: Vec<_> = self.records.iter().flat_map(encode).collect();
         checksummed::write(&self.path, &MAGIC, &body).map_err(|source| SaveError {
             path: self.path.clone(),
             source,
@@ -130,7 +130,7 @@ pub(super) fn today() -> u32 {
     (unix_nanos() / 86_400_000_000_000) as u32
 }
 
-fn write(record: &StatRecord) -> Vec<u8> {
+fn encode(record: &StatRecord) -> Vec<u8> {
     let FileStamp {
         device,
         inode,
@@ -156,14 +156,14 @@ fn write(record: &StatRecord) -> Vec<u8> {
     .concat()
 }
 
-fn read(mut bytes: &[u8]) -> Option<StatRecord> {
+fn decode(mut bytes: &[u8]) -> Option<StatRecord> {
     let body = &mut bytes;
-    let mut number = || checksummed::array(body).map(u64::from_be_bytes);
+    let mut number = || checksummed::take_array(body).map(u64::from_be_bytes);
     let [device, inode, size] = [number()?, number()?, number()?];
     let [modified, changed] = [number()?.cast_signed(), number()?.cast_signed()];
-    let mode = u32::from_be_bytes(checksummed::array(body)?);
-    let day = u32::from_be_bytes(checksummed::array(body)?);
-    let digest = Digest(checksummed::array(body)?);
+    let mode = u32::from_be_bytes(checksummed::take_array(body)?);
+    let day = u32::from_be_bytes(checksummed::take_array(body)?);
+    let digest = Digest(checksummed::take_array(body)?);
     Some(StatRecord {
         stat: FileStamp {
             device,

@@ -141,7 +141,7 @@ impl Workspace {
             owner: None,
         };
         workspace
-            .trash()?
+            .open_trash()?
             .empty()
             .map_err(DiskError::at("empty", &workspace.path))?;
         Ok(workspace)
@@ -184,7 +184,7 @@ impl Workspace {
     pub fn begin(&mut self, tree: Inventory) -> Result<WorkspaceUpdate, WorkspaceError> {
         // Unconfined tests may have removed the trash and root directories, so recreate them if
         // necessary.
-        let mut trash = self.trash()?;
+        let mut trash = self.open_trash()?;
         let root = confined::enter(&self.dir, b"root", &mut trash)
             .map_err(DiskError::at("open", &self.root_path))?;
         record_size(&self.path, tree.bytes + tree.entries * ENTRY_OVERHEAD);
@@ -274,7 +274,7 @@ impl Workspace {
         Ok(updated)
     }
 
-    fn trash(&self) -> Result<Trash, DiskError> {
+    fn open_trash(&self) -> Result<Trash, DiskError> {
         let name = b"trash";
         let opened = match confined::open_directory(&self.dir, name) {
             Err(Errno::NOENT) => rustix::fs::mkdirat(&self.dir, &name[..], Mode::RWXU)

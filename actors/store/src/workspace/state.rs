@@ -16,7 +16,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
-use flotilla_os::checksummed::{self, Magic, array, take};
+use flotilla_os::checksummed::{self, Magic, take, take_array};
 use flotilla_os::is_damage;
 use rayon::prelude::*;
 
@@ -53,30 +53,30 @@ impl FileTable {
     /// Reads the state. It is empty if the file is missing, damaged or from another boot.
     pub fn load(path: &Path, boot: &str) -> Self {
         let body = checksummed::read(path, &MAGIC).unwrap_or_default();
-        Self::read(&mut &body[..], boot).unwrap_or_default()
+        Self::decode(&mut &body[..], boot).unwrap_or_default()
     }
 
     pub fn save(&self, path: &Path, boot: &str) -> io::Result<()> {
-        checksummed::write(path, &MAGIC, &self.write(boot))
+        checksummed::write(path, &MAGIC, &self.encode(boot))
     }
 
-    fn read(body: &mut &[u8], boot: &str) -> Option<Self> {
-        let length = u16::from_be_bytes(array(body)?);
+    fn decode(body: &mut &[u8], boot: &str) -> Option<Self> {
+        let length = u16::from_be_bytes(take_array(body)?);
         // Without a boot id, a reboot cannot be ruled out, so the state is discarded.
         if boot.is_empty() || take(body, length.into())? != boot.as_bytes() {
             return None;
         }
         let mut state = Self::default();
         while !body.is_empty() {
-            let length = u16::from_be_bytes(array(body)?);
+            let length = u16::from_be_bytes(take_array(body)?);
             let path = take(body, length.into())?.to_vec();
-            let count = u32::from_be_bytes(array(body)?);
+            let count = u32::from_be_bytes(take_array(body)?);
             let mut files = Files::new();
             for _ in 0..count {
-                let [length] = array(body)?;
+                let [length] = take_array(body)?;
                 let name = take(body, length.into())?.to_vec();
-                let digest = Digest(array(body)?);
-                let mut number = || array(body).map(u64::from_be_bytes);
+                let digest = Digest(take_array(body)?);
+                let mut number = || take_array(body).map(u64::from_be_bytes);
                 let [ino, size] = [number()?, number()?];
                 let [mtime, ctime] = [number()?.cast_signed(), number()?.cast_signed()];
                 let stamp = Stamp {
@@ -92,7 +92,7 @@ impl FileTable {
         Some(state)
     }
 
-    fn write(&self, boot: &str) -> Vec<u8> {
+    fn encode(&self, boot: &str) -> Vec<u8> {
         let mut body = Vec::new();
         body.extend_from_slice(&(boot.len() as u16).to_be_bytes());
         body.extend_from_slice(boot.as_bytes());

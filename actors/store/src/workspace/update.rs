@@ -163,7 +163,7 @@ impl WorkspaceUpdate {
             if let Some(claimed) = claims.find(|claimed| *claimed != actual) {
                 // Either the tree is wrong or the file is damaged. Check which, so that a bad tree
                 // cannot evict a blob that other clients need.
-                if store.check(digest)? {
+                if store.verify_or_discard(digest)? {
                     return Err(WorkspaceError::Size {
                         digest: *digest,
                         claimed,
@@ -241,7 +241,7 @@ impl WorkspaceUpdate {
                 .apply(root, tree_directory, trash)
                 .map_err(|error| failed(tree_directory, error))?;
             updated.kept += found.kept.len() as u64;
-            for (entry, digest) in found.missing {
+            for (entry, digest) in found.to_write {
                 wanted
                     .entry(digest)
                     .or_default()
@@ -436,7 +436,7 @@ struct Differences {
     /// The files that are unmodified and match the tree.
     pub kept: Files,
     /// The files that must be written: the index of the entry, and its blob.
-    pub missing: Vec<(usize, Digest)>,
+    pub to_write: Vec<(usize, Digest)>,
     /// The names of existing entries that those files will replace.
     outdated: Vec<Vec<u8>>,
     /// The names that are not in the tree.
@@ -483,7 +483,7 @@ impl Differences {
                 }
                 found.outdated.push(name);
             }
-            found.missing.push((at, digest));
+            found.to_write.push((at, digest));
         }
         Ok(Self {
             kept: kept.into_iter().collect(),

@@ -153,7 +153,7 @@ impl Difference {
     }
 
     /// Returns the number of tests that failed in both runs and are known failures now.
-    fn still_failing_as_expected(&self) -> usize {
+    fn count_still_failing_as_expected(&self) -> usize {
         let is_expected =
             |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
         self.still_failing
@@ -266,7 +266,7 @@ impl Difference {
         if self.still_failing.is_empty() {
             return;
         }
-        let expected = match self.still_failing_as_expected() {
+        let expected = match self.count_still_failing_as_expected() {
             0 => String::new(),
             expected => format!(" ({expected} known)"),
         };
@@ -413,7 +413,7 @@ mod tests {
             shown(&difference.still_failing),
             ["s/b: FAIL, CRASH", "s/c: XFAIL, XFAIL"]
         );
-        assert_eq!(difference.still_failing_as_expected(), 1);
+        assert_eq!(difference.count_still_failing_as_expected(), 1);
     }
 
     #[test]

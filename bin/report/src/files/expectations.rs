@@ -49,7 +49,7 @@ pub struct Expectations {
     find: Box<FindListed>,
     cases: Arc<dyn Cases>,
     /// The full names of the tests that skipped themselves, or could not run.
-    skipped: BTreeSet<String>,
+    skipped_or_unrun: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, PartResult>>,
     /// The subtests of the tests that have any, by test and variant.
     subtests: BTreeMap<String, BTreeMap<String, SubtestResults>>,
@@ -139,7 +139,7 @@ impl Expectations {
             old,
             find,
             cases,
-            skipped: BTreeSet::new(),
+            skipped_or_unrun: BTreeSet::new(),
             tests: BTreeMap::new(),
             subtests: BTreeMap::new(),
             skipped_by_list: Cell::default(),
@@ -161,7 +161,7 @@ impl Expectations {
             self.unrun.insert(key.clone());
         }
         if report.outcome == Outcome::Skip || !has_result {
-            self.skipped.insert(key);
+            self.skipped_or_unrun.insert(key);
             return;
         }
         let strict = report
@@ -285,7 +285,7 @@ impl Expectations {
             .cases
             .skipped_tests()
             .map(|test| key_of(&test.name))
-            .chain(self.skipped.clone())
+            .chain(self.skipped_or_unrun.clone())
         {
             lines.skipped(&test);
         }

@@ -290,10 +290,10 @@ impl SourcePlace {
                 .rfind(char::is_whitespace)
                 .map_or(0, |blank| blank + 1);
             let after = &message[at + name.len()..];
-            let extension = after.find(|char: char| char == ':' || char.is_whitespace())?;
+            let extension_len = after.find(|char: char| char == ':' || char.is_whitespace())?;
             after.starts_with('.').then(|| Self {
-                file: message[start..at + name.len() + extension].into(),
-                line: number(&after[extension..]),
+                file: message[start..at + name.len() + extension_len].into(),
+                line: number(&after[extension_len..]),
             })
         })
     }

@@ -35,7 +35,7 @@ pub(super) fn update(file: &Destination, old: &[u8], new: &[u8]) -> io::Result<(
 /// because an update replaces the file. Returns `None` if the lock is unavailable, as on some file
 /// systems.
 fn lock_directory_of(file: &Destination) -> Option<File> {
-    let directory = file.parent().ok()?.0.as_file().ok()?;
+    let directory = file.parent().ok()?.0.open_as_file().ok()?;
     let until = Instant::now() + LOCK_TIMEOUT;
     loop {
         match directory.try_lock() {

@@ -105,14 +105,14 @@ impl ReportFiles {
     /// cannot be written.
     pub fn file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         self.check_not_user_file(path)?;
-        self.list(path)
+        self.reserve_list_file(path)
     }
 
     /// Like [`Self::file`], but for an expectation list, which may be located among its tests.
     ///
     /// # Errors
     /// As for [`Self::file`].
-    pub fn list(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
+    pub fn reserve_list_file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         let destination = self.reserve(path)?;
         ReportFile::checked(path, destination, Arc::clone(&self.delivery))
     }

@@ -153,7 +153,7 @@ impl Regenerate {
                 (Outcome::Skip | Outcome::Crash | Outcome::Timeout, true) => continue,
                 (..) => {
                     let old = self.context.root.read(&path).unwrap_or_default();
-                    match update(case, output, report.outcome, &old, &self.context.root) {
+                    match decide_update(case, output, report.outcome, &old, &self.context.root) {
                         Update::New(_) | Update::Skipped(_) if attempt.as_expected => {
                             self.skip_update(&report.name, KNOWN_FAILURE_REASON);
                             continue;
@@ -271,7 +271,13 @@ impl Reporter for Regenerate {
 }
 
 /// Decides how to update a test's expected-output file. `old` is its current contents.
-fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: &Path) -> Update {
+fn decide_update(
+    case: &TestCase,
+    output: &Output,
+    outcome: Outcome,
+    old: &[u8],
+    root: &Path,
+) -> Update {
     let stream = match &case.judge {
         Judge::Template { .. }
         | Judge::Lines(_)
@@ -549,7 +555,7 @@ mod tests {
 
     fn after(case: &TestCase, output: &Output, old: &str) -> Update {
         let outcome = judge(&case.judge, output, Some(old.as_bytes())).outcome;
-        update(case, output, outcome, old.as_bytes(), Path::new("/v8"))
+        decide_update(case, output, outcome, old.as_bytes(), Path::new("/v8"))
     }
 
     fn new(text: &str) -> Update {

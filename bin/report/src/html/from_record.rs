@@ -62,7 +62,9 @@ pub fn page_of(
         matrix,
     };
     // Playing a log always produces an end event, even if the log is truncated.
-    Ok(report.file(&*reader.cases(), about).unwrap_or_default())
+    Ok(report
+        .into_html(&*reader.cases(), about)
+        .unwrap_or_default())
 }
 
 /// Returns the timeline of a run for Perfetto.

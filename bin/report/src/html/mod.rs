@@ -97,7 +97,7 @@ impl HtmlReport {
 
     /// Returns the HTML file, or `None` before the run's last event. `cases` provides the tests
     /// without a verdict.
-    pub fn file(mut self, cases: &dyn Cases, about: AboutRun) -> Option<String> {
+    pub fn into_html(mut self, cases: &dyn Cases, about: AboutRun) -> Option<String> {
         let (end, elapsed) = self.end?;
         if let Some(scorer) = &mut self.scorer {
             scorer.note_skipped(cases);
@@ -111,7 +111,7 @@ impl HtmlReport {
             .filter_map(|(test, name, cause)| {
                 let since = about.since.get(&(name.path(), name.variation()));
                 let texts = [cause.as_str(), since.map_or("", String::as_str)];
-                Some((*rows.by_id.get(&test)?, texts.map(|text| rows.text(text))))
+                Some((*rows.by_id.get(&test)?, texts.map(|text| rows.intern(text))))
             })
             .collect();
         let evidence = self
@@ -159,7 +159,7 @@ impl HtmlReport {
         message
     }
 
-    fn verdict(&mut self, report: &TestReport) {
+    fn add_verdict(&mut self, report: &TestReport) {
         if let Some(scorer) = &mut self.scorer {
             scorer.note(report);
         }
@@ -203,7 +203,7 @@ impl Reporter for HtmlReport {
         self.timeline.event(event);
         match &event.kind {
             EventKind::RunStarted(header) => self.header = (**header).clone(),
-            EventKind::Finished(report) => self.verdict(report),
+            EventKind::Finished(report) => self.add_verdict(report),
             EventKind::RunFinished(end) => self.end = Some(((**end).clone(), event.elapsed)),
             _ => {}
         }
@@ -513,10 +513,10 @@ impl PageRows {
     /// Creates the rows for these tests, sorted by name.
     pub fn new(mut tests: Vec<PageTest>) -> Self {
         let mut rows = Self::default();
-        rows.text("");
+        rows.intern("");
         tests.sort_by(|one, other| one.name.cmp(&other.name));
         for test in tests {
-            let name = rows.name(&test.name.path(), &printed_variation(&test.name));
+            let name = rows.intern_name(&test.name.path(), &printed_variation(&test.name));
             let index = rows.add(name, [test.category, test.verdict, &test.message]);
             rows.by_id.extend(test.id.map(|id| (id, index)));
         }
@@ -536,7 +536,7 @@ impl PageRows {
         let mut free = 0;
         let row = |span: &Span| {
             let test = *self.by_id.get(&span.test)? as u64;
-            let verdict = self.text(span.verdict.map_or("", Verdict::as_str)) as u64;
+            let verdict = self.intern(span.verdict.map_or("", Verdict::as_str)) as u64;
             let [start, end, queued, transfer] = [
                 span.start,
                 span.end(),
@@ -557,7 +557,7 @@ impl PageRows {
         for group in matrix.groups() {
             let mut rows = Vec::new();
             for (name, cells) in group.rows {
-                let variation = self.text(&printed_variation(name));
+                let variation = self.intern(&printed_variation(name));
                 let index = |cell: &Option<Cell>| self.by_id.get(&cell.as_ref()?.test);
                 rows.push(json!([variation, Vec::from_iter(cells.iter().map(index))]));
             }
@@ -575,14 +575,15 @@ impl PageRows {
             .map(|[directory, file, variation, ..]| [*directory, *file, *variation]);
         let known: HashMap<[usize; 3], usize> = names.zip(0..).collect();
         let mut row = |change: &ChangedTest| {
-            let name @ [directory, file, _] = self.name(&change.test.name, &change.test.variant);
+            let name @ [directory, file, _] =
+                self.intern_name(&change.test.name, &change.test.variant);
             // A test that is skipped in all variants has one row for them.
             let found = known
                 .get(&name)
                 .or(known.get(&[directory, file, 0]))
                 .copied();
             let test = found.unwrap_or_else(|| self.add(name, ["", "", "not part of this run"]));
-            [test, self.text(&change.before)]
+            [test, self.intern(&change.before)]
         };
         let lists = changes.lists.iter().filter(|(_, tests)| !tests.is_empty());
         let lists: Vec<(_, Vec<_>)> = lists
@@ -593,21 +594,21 @@ impl PageRows {
     }
 
     fn add(&mut self, [directory, file, variation]: [usize; 3], texts: [&str; 3]) -> usize {
-        let [category, verdict, message] = texts.map(|text| self.text(text));
+        let [category, verdict, message] = texts.map(|text| self.intern(text));
         self.tests
             .push([directory, file, variation, category, verdict, message]);
         self.tests.len() - 1
     }
 
-    fn name(&mut self, path: &str, variation: &str) -> [usize; 3] {
+    fn intern_name(&mut self, path: &str, variation: &str) -> [usize; 3] {
         // Escape colour codes instead of stripping them, or two different tests could look the
         // same.
         let path = path.replace('\x1b', "\\x1b");
         let (directory, file) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
-        [directory, file, variation].map(|text| self.text(text))
+        [directory, file, variation].map(|text| self.intern(text))
     }
 
-    fn text(&mut self, text: &str) -> usize {
+    fn intern(&mut self, text: &str) -> usize {
         if let Some(index) = self.by_text.get(text) {
             return *index;
         }

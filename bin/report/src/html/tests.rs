@@ -41,7 +41,7 @@ fn the_data_of_a_page() {
         state,
         changes: None,
     };
-    let file = report.file(&Known, about).unwrap();
+    let file = report.into_html(&Known, about).unwrap();
     let data = file
         .lines()
         .find(|line| line.contains(r#"id="data""#))

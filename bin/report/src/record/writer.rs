@@ -456,7 +456,7 @@ impl Encoder {
             not_understood: self
                 .products
                 .as_ref()
-                .map_or(0, |products| products.gaps().not_understood),
+                .map_or(0, |products| products.gaps().not_understood_count),
             ..EndForm::new(end)
         })
     }

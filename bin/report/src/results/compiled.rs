@@ -100,7 +100,7 @@ impl FailedFiles {
 
     /// Writes a test's file if necessary, and returns its path. Returns `None` on error, or if too
     /// many tests failed.
-    pub fn path(&self, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
+    pub fn save(&self, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
         if let Some(recorded) = &self.recorded {
             return recorded.compiled_file(&case.id);
         }
@@ -165,7 +165,7 @@ mod tests {
             ..TestCase::for_tests(&format!("a/{n}"))
         };
         let files = FailedFiles::below(Some(dir.path().to_owned()));
-        let path = |n| files.path(&"/".into(), &case(n), &recipe);
+        let path = |n| files.save(&"/".into(), &case(n), &recipe);
         let first = path(0).unwrap();
         assert!(
             first.ends_with("a/0.default.js") && first.is_file(),
@@ -175,7 +175,7 @@ mod tests {
         assert!((1..MAX_TESTS).all(|n| path(n).is_some()));
         assert_eq!((path(MAX_TESTS), path(0)), (None, Some(first)));
         assert_eq!(
-            FailedFiles::default().path(&"/".into(), &case(0), &recipe),
+            FailedFiles::default().save(&"/".into(), &case(0), &recipe),
             None
         );
     }

@@ -241,7 +241,7 @@ impl Context {
     pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
         if self.kept.is_none()
             && let Some(recipe) = &case.recipe
-            && let Some(path) = self.failed_files.path(&self.root, case, recipe)
+            && let Some(path) = self.failed_files.save(&self.root, case, recipe)
         {
             return self.direct(case, &self.argv_with(case, &path));
         }

@@ -390,9 +390,9 @@ impl MachineUsage {
     }
 
     fn verdict(&mut self, report: &TestReport) {
-        self.work(&report.place).tests += 1;
+        self.mark_place_used(&report.place).tests += 1;
         for attempt in report.attempts() {
-            self.work(&attempt.place).busy += attempt.duration().as_secs_f64();
+            self.mark_place_used(&attempt.place).busy += attempt.duration().as_secs_f64();
         }
         if let Some(peer) = report.differs_on() {
             self.mark_used(peer).differing.push(report.name.to_string());
@@ -409,7 +409,7 @@ impl MachineUsage {
         peer
     }
 
-    fn work(&mut self, place: &Place) -> &mut WorkDone {
+    fn mark_place_used(&mut self, place: &Place) -> &mut WorkDone {
         match place.peer() {
             Some(name) => &mut self.mark_used(name).work,
             None => &mut self.local,

@@ -245,7 +245,7 @@ fn gateway(
             Some(CacheMode::Read) => CacheUse::Read,
             Some(CacheMode::On) => CacheUse::On,
         },
-        digests: cache.map(|dir| dir.join("remote")),
+        digest_cache_dir: cache.map(|dir| dir.join("remote")),
         builtin: crate::helper_commands::shell_command(&launch.program),
         binaries: launch.binaries.clone(),
     })))

@@ -696,24 +696,24 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
         let foreign = of_programs.find(|arch| !runs_here(arch));
         archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
     }
-    let mut machines: Vec<&str> = archs.iter().flatten().copied().collect();
-    machines.sort_by_key(|arch| (*arch != ARCH, *arch));
-    machines.dedup();
-    if machines.is_empty() {
-        machines.push(ARCH);
+    let mut peer_archs: Vec<&str> = archs.iter().flatten().copied().collect();
+    peer_archs.sort_by_key(|arch| (*arch != ARCH, *arch));
+    peer_archs.dedup();
+    if peer_archs.is_empty() {
+        peer_archs.push(ARCH);
     }
     let mut platforms = Vec::new();
-    for machine in machines {
+    for peer_arch in peer_archs {
         let mut inputs = Inputs::default();
         let mut lacks = Vec::new();
         for (build, (own, arch)) in (0..).zip(builds.iter().zip(&archs)) {
-            if arch.is_none_or(|arch| runs_on(arch, machine)) {
+            if arch.is_none_or(|arch| runs_on(arch, peer_arch)) {
                 inputs.merge(own.clone());
             } else {
                 lacks.push(build);
             }
         }
-        let (engine, libraries) = engine(needs, &inputs, machine)?;
+        let (engine, libraries) = engine(needs, &inputs, peer_arch)?;
         let selection = selection(needs.request, inputs, libraries)?;
         platforms.push((Platform { engine, lacks }, selection));
     }
@@ -730,10 +730,10 @@ fn engine(
     if !inputs.native {
         return Ok((Engine::Builtin, Vec::new()));
     }
-    let environment = &environment::library_path(needs.request);
-    let required = requirements(&inputs.programs, environment)?;
+    let library_path = &environment::library_path(needs.request);
+    let required = requirements(&inputs.programs, library_path)?;
     if let Some(script) = &required.not_elf
-        && !environment.is_empty()
+        && !library_path.is_empty()
     {
         return Err(PeersError::Script(script.clone()));
     }

@@ -107,13 +107,13 @@ fn shows_bar(console: &ConsoleOutput) -> bool {
 /// Returns how keyboard input is handled during the run.
 pub fn keys(console: &ConsoleOutput) -> TypedKeys {
     if console.no_input_handler {
-        TypedKeys::Left
+        TypedKeys::Untouched
     } else if can_read_keys() {
         TypedKeys::Read
     } else if shows_bar(console) {
         TypedKeys::Hidden
     } else {
-        TypedKeys::Left
+        TypedKeys::Untouched
     }
 }
 

@@ -82,13 +82,13 @@ impl<'a> Reporters<'a> {
     }
 
     /// Returns the opened value, or records the error.
-    fn opened<T>(&mut self, result: Result<T, ReportError>) -> Option<T> {
+    fn ok_or_note_error<T>(&mut self, result: Result<T, ReportError>) -> Option<T> {
         result.map_err(|error| self.errors.push(error)).ok()
     }
 
     fn file(&mut self, path: Option<&PathBuf>) -> Option<ReportFile> {
         let file = self.files.file(path?);
-        self.opened(file)
+        self.ok_or_note_error(file)
     }
 
     /// Adds the header and the live progress reporters. `known` is used to determine which failures
@@ -229,13 +229,13 @@ impl<'a> Reporters<'a> {
         }
         if let Some(path) = &paths.ci_test_completion {
             let log = self.files.log(path, true);
-            if let Some(log) = self.opened(log) {
+            if let Some(log) = self.ok_or_note_error(log) {
                 self.add(Stage::Live, Completion::new(log));
             }
         }
         if let Some(path) = &paths.logfile {
             let log = self.files.log(path, false);
-            if let Some(log) = self.opened(log) {
+            if let Some(log) = self.ok_or_note_error(log) {
                 self.add(Stage::Log, Tap::to_file(log));
             }
         }
@@ -260,7 +260,7 @@ impl<'a> Reporters<'a> {
         let context = self.context;
         if let Some(dir) = &context.kept {
             let keep = Keep::new(self.console(), context.clone(), dir.clone());
-            if let Some(keep) = self.opened(keep) {
+            if let Some(keep) = self.ok_or_note_error(keep) {
                 self.add(Stage::Live, keep);
             }
         }
@@ -284,7 +284,7 @@ impl<'a> Reporters<'a> {
     pub fn add_expectations(&mut self, tree: Option<(&Arc<Products>, &Subject)>) {
         if let Some(path) = &self.outputs.reports.write_expectations {
             let reporter = self.expectations(path, tree);
-            if let Some(reporter) = self.opened(reporter) {
+            if let Some(reporter) = self.ok_or_note_error(reporter) {
                 self.add(Stage::Update, reporter);
             }
         }
@@ -315,7 +315,7 @@ impl<'a> Reporters<'a> {
         // A list may be stored among the tests, but any other file there is a test and must not be
         // overwritten.
         let file = if old.is_list() {
-            self.files.list(path)?
+            self.files.reserve_list_file(path)?
         } else {
             self.files.file(path)?
         };
@@ -343,7 +343,7 @@ impl<'a> Reporters<'a> {
     /// are always added; with `by_default`, the rest are written next to the JSON results.
     pub fn add_logs(&mut self, by_default: bool) {
         let added = self.try_add_logs(by_default);
-        self.opened(added);
+        self.ok_or_note_error(added);
     }
 
     fn try_add_logs(&mut self, by_default: bool) -> Result<(), ReportError> {

@@ -118,7 +118,7 @@ impl Change {
             if let (Some(old), Some(new)) =
                 (previous.strip_prefix(b"--- "), line.strip_prefix(b"+++ "))
             {
-                let file = file_name(if new.starts_with(b"/dev/null") {
+                let file = path_in_header(if new.starts_with(b"/dev/null") {
                     old
                 } else {
                     new
@@ -177,7 +177,7 @@ fn read_diff(path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
 
 /// Returns the path in a diff's file header, without git's `a/` or `b/` prefix and diff's
 /// timestamp.
-fn file_name(text: &[u8]) -> PathBuf {
+fn path_in_header(text: &[u8]) -> PathBuf {
     let name = text
         .split(|byte| matches!(byte, b'\t' | b'\r'))
         .next()

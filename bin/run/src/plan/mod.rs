@@ -236,7 +236,7 @@ impl Plan {
             products.may_lack_data(suite)
         });
         matching::check(products, &mut self.names, &without_data, request)?;
-        let is_for_any = omitted::select_across_suites(products, &self.selectors);
+        let is_for_any = omitted::selects_across_suites(products, &self.selectors);
         // Missing data is an error only for test262, because other suites still have some tests
         // without theirs.
         if intent != Intent::List

@@ -108,7 +108,7 @@ impl OrderedCases {
     }
 
     /// Whether there is any information to improve on the discovery order.
-    fn has_ordering_data(&self) -> bool {
+    fn wait_for_ordering_data(&self) -> bool {
         let OrderInputs { known, change, .. } = &self.inputs;
         let timeout = self.limit(HISTORY_TIMEOUT);
         let has_history = |known: &KnownResults| known.wait(timeout) && !known.is_empty();
@@ -184,7 +184,7 @@ impl OrderedCases {
         let candidate = |entry: Entry| Candidate {
             entry,
             length: known
-                .and_then(|known| known.expected(entry.history_key))
+                .and_then(|known| known.expected_duration(entry.history_key))
                 .unwrap_or(if entry.slow {
                     SLOW_DURATION
                 } else {
@@ -269,7 +269,7 @@ impl OrderedCases {
 impl Cases for OrderedCases {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
         // Repeated tests keep their round order, because the rounds may be endless.
-        let is_sorted = || !self.tree.repeats().is_several() && self.has_ordering_data();
+        let is_sorted = || !self.tree.repeats().is_several() && self.wait_for_ordering_data();
         if !self.is_sorted.get_or_init(is_sorted) {
             return self.cases.entries();
         }

@@ -319,7 +319,7 @@ impl Execution<'_> {
             unsorted: keeps_order(request),
             history: for_run.history.as_ref().map(History::known),
 
-            keys: outputs.console.as_ref().map_or(TypedKeys::Left, keys),
+            keys: outputs.console.as_ref().map_or(TypedKeys::Untouched, keys),
             viewer,
             peers: network.peer_source(),
             unusable_peers: std::mem::take(&mut network.unusable),

@@ -117,7 +117,7 @@ impl<E: Into<RunError>> From<E> for Stop {
 pub fn print_error(error: &dyn std::fmt::Display) {
     let text = error.to_string();
     let hint = if flotilla_os::is_about_thread_limit(&text) {
-        flotilla_os::THREAD_LIMIT
+        flotilla_os::THREAD_LIMIT_HINT
     } else {
         ""
     };

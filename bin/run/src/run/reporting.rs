@@ -254,7 +254,7 @@ impl<'a> Reporting<'a> {
         if let Some(shard) = &mut info.shard
             && plan.rerun.is_none()
         {
-            shard.divided = Some(products.divided_tests());
+            shard.divided = Some(products.divided_tests_digest());
         }
         if products.scoring() == Some(Scoring::ByFeature) {
             info.proposed_features = Some(proposed_features(&plan.root, &request.subject));

@@ -53,7 +53,7 @@ pub fn warn_of_missing_data(without_data: &[MissingData], is_for_any: bool) {
 /// Whether every selector can match tests in any suite, such as `*array*` or a substring of a name.
 /// Such selectors only ask for the tests that are available, so they do not request suites whose
 /// programs are not built.
-pub fn select_across_suites(tree: &Products, selectors: &[String]) -> bool {
+pub fn selects_across_suites(tree: &Products, selectors: &[String]) -> bool {
     let is_for_any = |text: &String| {
         text.split('/')
             .next()
@@ -72,7 +72,7 @@ pub fn print_tree_notices(tree: &Products, selectors: &[String], typed: &[String
         notice!("runner: {reason}");
     }
     let missing = &tree.gaps().missing;
-    if select_across_suites(tree, selectors) && !missing.is_empty() {
+    if selects_across_suites(tree, selectors) && !missing.is_empty() {
         let suites: BTreeSet<&str> = missing
             .iter()
             .map(|missing| missing.suite.as_str())
@@ -118,7 +118,7 @@ pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -
         exit_code: REFUSED,
     };
     let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
-    let skips_by_default = select_across_suites(tree, selectors);
+    let skips_by_default = selects_across_suites(tree, selectors);
     let missing = selection.options.missing;
     if missing.map_or(skips_by_default, |missing| missing == OnMissing::Skip) {
         return omissions;
@@ -166,7 +166,7 @@ impl Reporter for OmittedReporter {
 
 impl OmittedReporter {
     fn report(&self) {
-        print_not_understood(self.tree.gaps().not_understood);
+        print_not_understood(self.tree.gaps().not_understood_count);
         let mut reasons = self.tree.unsupported_counts();
         reasons.sort_by_key(|(_, tests)| Reverse(*tests));
         let others = reasons.split_off(if self.is_verbose {

@@ -217,7 +217,7 @@ impl Bisection<'_> {
     /// interpretation.
     fn search_each_interpretation(&mut self, good: &str) -> Result<FirstBad, BisectError> {
         let mut first_bad = self.search(good)?;
-        if self.build_generates_tests(&first_bad)? {
+        if self.pin_before_build_if_needed(&first_bad)? {
             print_progress(
                 "The build generates the tests. Searching again, with their sources in place before each build.",
             );
@@ -261,7 +261,7 @@ impl Bisection<'_> {
 
     /// Whether the blamed commit only looks bad because it changes a source file from which the
     /// build generates the test. If so, the tests are restored before each build from now on.
-    fn build_generates_tests(&mut self, first_bad: &FirstBad) -> Result<bool, BisectError> {
+    fn pin_before_build_if_needed(&mut self, first_bad: &FirstBad) -> Result<bool, BisectError> {
         let changed = self.history.changed_by(first_bad.commits())?;
         if !changed.iter().any(|path| self.pinned.touches(path)) {
             return Ok(false);

@@ -42,7 +42,7 @@ impl Build {
         Ok(Self {
             argv: words.into_iter().map(OsString::from).collect(),
             timeout,
-            reaper: ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left)?,
+            reaper: ReaperGuard::spawn(reaper, &run, None, TypedKeys::Untouched)?,
             run,
             products: BTreeSet::new(),
         })

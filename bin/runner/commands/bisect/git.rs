@@ -147,7 +147,7 @@ impl Repository {
     /// script that git writes would differ from the user's copy, and a shell could not run it.
     fn keep_line_endings(&mut self) -> Result<(), BisectError> {
         let mut settings = Vec::new();
-        if self.is_set("core.autocrlf") {
+        if self.is_true("core.autocrlf") {
             settings.push("core.autocrlf=input");
         }
         if self.setting("core.eol").as_deref() == Some("crlf") {
@@ -207,7 +207,7 @@ impl Repository {
     }
 
     /// Whether one of the user's settings is true.
-    pub fn is_set(&self, key: &str) -> bool {
+    pub fn is_true(&self, key: &str) -> bool {
         let value = self.text(["config", "--bool", "--get", key]);
         value.is_ok_and(|value| value == "true")
     }

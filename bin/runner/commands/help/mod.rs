@@ -63,9 +63,9 @@ fn for_tree(args: &[OsString]) -> String {
 pub fn of_run(args: &[OsString], generated: &clap::Error) -> ExitCode {
     // clap does not report whether `-h`, `--help` or `--help-all` was passed, so check the
     // arguments.
-    let printed = if has_option(args, "--help-") {
+    let printed = if has_arg_starting_with(args, "--help-") {
         generated.print()
-    } else if has_option(args, "--help") {
+    } else if has_arg_starting_with(args, "--help") {
         print(&for_tree(args))
     } else {
         print(BRIEF)
@@ -76,7 +76,7 @@ pub fn of_run(args: &[OsString], generated: &clap::Error) -> ExitCode {
     ExitCode::Success
 }
 
-fn has_option(args: &[OsString], start: &str) -> bool {
+fn has_arg_starting_with(args: &[OsString], start: &str) -> bool {
     args.iter()
         .any(|word| word.as_encoded_bytes().starts_with(start.as_bytes()))
 }

@@ -8,7 +8,7 @@ use flotilla_report::record::RunRef;
 use flotilla_report::{page_of, trace_of};
 use flotilla_run::outputs::open_in_browser;
 
-use super::records::{Records, output, write_file};
+use super::records::{Records, output_path, write_file};
 use crate::runner::commands::error::CommandError;
 
 #[derive(Debug, Args)]
@@ -48,7 +48,7 @@ pub fn report(records: &Records, args: &ReportArgs) -> Result<ExitCode, CommandE
         .transpose()?;
     // A log opened from a file has no previous runs, and needs no checkout.
     let store = reader.number().map(|_| records.store()).transpose()?;
-    let path = output(args.html.as_deref(), &reader, "html")?;
+    let path = output_path(args.html.as_deref(), &reader, "html")?;
     let html = page_of(reader, against, store.as_ref())?;
     let code = write_file(records, &path, |file| file.write(html.as_bytes()))?;
     if args.open && code == ExitCode::Success {

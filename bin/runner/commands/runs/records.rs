@@ -113,7 +113,7 @@ impl<'a> Records<'a> {
             return Ok((self.open(&RunRef::default())?, path.clone()));
         }
         let reader = self.open(run)?;
-        let path = output(file, &reader, extension)?;
+        let path = output_path(file, &reader, extension)?;
         Ok((reader, path))
     }
 
@@ -147,7 +147,7 @@ impl<'a> Records<'a> {
 /// # Errors
 /// Fails if the default path is a symlink, even outside a checkout, since the user did not ask for
 /// its target.
-pub fn output(
+pub fn output_path(
     named: Option<&Path>,
     run: &RunReader,
     extension: &str,

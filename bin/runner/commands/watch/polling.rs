@@ -60,7 +60,7 @@ pub struct WatchedFiles {
     /// The state of the files that were used, from before the round read them.
     stamps: Stamps,
     /// Content digests of the small files.
-    contents: BTreeMap<PathBuf, u64>,
+    content_digests: BTreeMap<PathBuf, u64>,
     /// Files that test commands reference and that a round created.
     outputs: BTreeSet<PathBuf>,
     /// The number of consecutive rounds triggered by a change during the previous round.
@@ -102,7 +102,7 @@ impl WatchedFiles {
             }
         }
         let mut earlier = std::mem::take(&mut self.stamps);
-        self.contents.clear();
+        self.content_digests.clear();
         for path in self.files.inputs.iter().chain(&self.files.named) {
             let now = stamp(path);
             let state = earlier.remove(path).unwrap_or(now);
@@ -110,7 +110,7 @@ impl WatchedFiles {
             // A file that changed after the round started may have been read in its old state, so
             // don't record its current content.
             if state == now && !self.files.engines.contains(path) {
-                self.contents
+                self.content_digests
                     .extend(content_digest(path).map(|digest| (path.clone(), digest)));
             }
         }
@@ -132,7 +132,7 @@ impl WatchedFiles {
                 .real_path()
                 .is_ok_and(|real| record.written.contains(&real));
             let is_same = self
-                .contents
+                .content_digests
                 .get(path)
                 .is_some_and(|before| Some(*before) == content_digest(path));
             if is_written || is_same || self.outputs.contains(path) {

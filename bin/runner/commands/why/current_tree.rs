@@ -70,7 +70,7 @@ impl CurrentTree {
         run: Option<&RunReader>,
         text: &str,
     ) -> Result<Self, CommandError> {
-        let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
+        let recorded = given.inherited_from(&run.map(recorded_options).unwrap_or_default());
         let attempt =
             |is_applied: &dyn Fn((&String, &Value)) -> bool| -> Result<Self, CommandError> {
                 let (applied, dropped): (OptionValues, _) = recorded

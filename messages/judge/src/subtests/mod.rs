@@ -73,7 +73,7 @@ pub(super) fn judge(
     subtests.results.extend(records.errors);
     subtests.results.extend(records.rejections);
     subtests.results.extend(harness);
-    compare(&mut subtests, &expected.rules);
+    apply_rules(&mut subtests, &expected.rules);
     if let Some(reason) = skipped {
         subtests.missing.retain(|label| label != HARNESS_WORD);
         if explanation(&subtests).is_none() {
@@ -133,7 +133,7 @@ fn conclude_harness(
 }
 
 /// Marks the results that the rules do not allow, and records the rules that matched no subtest.
-fn compare(subtests: &mut Subtests, rules: &[SubtestRule]) {
+fn apply_rules(subtests: &mut Subtests, rules: &[SubtestRule]) {
     let mut by_name: HashMap<Option<&str>, usize> = HashMap::new();
     let mut patterns: Vec<usize> = Vec::new();
     for (index, rule) in rules.iter().enumerate() {

@@ -207,7 +207,7 @@ impl Records {
         if self.reserve_name(name.len()) {
             self.subtests
                 .push(Subtest::new(Some(name), status, String::new()));
-            self.add_message(&message);
+            self.append_to_last_message(&message);
         }
     }
 
@@ -219,7 +219,7 @@ impl Records {
     }
 
     /// Appends to the message of the last subtest, if there is room.
-    pub(super) fn add_message(&mut self, text: &str) {
+    pub(super) fn append_to_last_message(&mut self, text: &str) {
         self.message_bytes += text.len();
         if let Some(last) = self.subtests.last_mut()
             && self.message_bytes <= MAX_MESSAGE_BYTES

@@ -51,7 +51,7 @@ impl ForkServer {
     ///
     /// # Errors
     /// The worker has disconnected.
-    pub fn request(&mut self) -> io::Result<Vec<OsString>> {
+    pub fn wait_for_request(&mut self) -> io::Result<Vec<OsString>> {
         let mut bytes =
             vec![0; usize::try_from(read_i32(&self.socket)?).map_err(io::Error::other)?];
         self.socket.read_exact(&mut bytes)?;
@@ -138,7 +138,7 @@ impl PersistentProcess {
             .ok_or(io::ErrorKind::InvalidData.into())
     }
 
-    pub(super) fn status_of_fork(&self) -> io::Result<ExitStatus> {
+    pub(super) fn read_fork_status(&self) -> io::Result<ExitStatus> {
         read_i32(&self.socket).map(ExitStatus::from_raw)
     }
 }

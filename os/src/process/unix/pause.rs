@@ -235,9 +235,9 @@ mod tests {
         let switch = StopSwitch::new().unwrap();
         assert_eq!(switch.begin(LeaseId(1)), StopStage::Run);
         assert!(!switch.withdraw(LeaseId(2)));
-        assert_eq!(switch.stage(), StopStage::Run);
+        assert_eq!(switch.drain_and_get_stage(), StopStage::Run);
         assert!(switch.withdraw(LeaseId(1)));
-        assert_eq!(switch.stage(), StopStage::Terminate);
+        assert_eq!(switch.drain_and_get_stage(), StopStage::Terminate);
         switch.end();
         assert!(!switch.withdraw(LeaseId(1)));
         assert_eq!(switch.begin(LeaseId(2)), StopStage::Run);

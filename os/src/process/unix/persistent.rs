@@ -39,7 +39,7 @@ pub struct PersistentProcess {
     pipes: [Arc<OwnedFd>; 2],
     command: (Vec<OsString>, BTreeMap<String, String>, Vec<String>),
     /// The number of tests submitted to the process.
-    pub(super) tests: u32,
+    pub(super) test_count: u32,
     /// A random offset added to test numbers, so that a test cannot guess its number.
     pub(super) offset: u32,
 }
@@ -49,7 +49,10 @@ impl PersistentProcess {
     /// `max_tests` tests.
     pub fn fits(&self, launch: Launch<'_>, max_tests: u32) -> bool {
         let (argv, env, unset) = &self.command;
-        self.tests < max_tests && argv == launch.argv && env == launch.env && unset == launch.unset
+        self.test_count < max_tests
+            && argv == launch.argv
+            && env == launch.env
+            && unset == launch.unset
     }
 
     /// Starts a process.
@@ -78,7 +81,7 @@ impl PersistentProcess {
             socket,
             pipes: [out, err].map(|pipe| Arc::new(pipe.into())),
             command,
-            tests: 0,
+            test_count: 0,
             offset: RandomState::new().hash_one(0) as u32,
         })
     }
@@ -123,7 +126,7 @@ impl Worker {
         long: [LongReader<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
-        engine.tests += 1;
+        engine.test_count += 1;
         let output = self.request_and_wait(engine, file, limits, long, switch);
         switch.clock.forget();
         output
@@ -161,7 +164,7 @@ impl Worker {
                 break status;
             }
             let ready = wait(None, switch, &streams, Some(END_POLL_INTERVAL)).ok()?;
-            if switch.stage() > StopStage::Run || Instant::now() > until {
+            if switch.drain_and_get_stage() > StopStage::Run || Instant::now() > until {
                 return None;
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
@@ -198,7 +201,7 @@ impl Worker {
         let end = engine.socket.as_fd();
         // Reject output printed between two tests, which could be mistaken for the next test's
         // proof of success.
-        if engine.tests > 1 {
+        if engine.test_count > 1 {
             drain(end, switch, &mut streams, &mut self.buffer);
             let late = streams[0].latest();
             if !late.is_empty() {
@@ -209,7 +212,7 @@ impl Worker {
 
         let clock = &switch.clock;
         let started = SystemTime::now();
-        let number = engine.tests.wrapping_add(engine.offset);
+        let number = engine.test_count.wrapping_add(engine.offset);
         let (_, begun) = clock.start(|| engine.send_request(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
         while parse_answer(&streams[0].latest(), number)?.is_none() {
@@ -226,7 +229,7 @@ impl Worker {
                 })));
             };
             let ready = wait(Some(end), switch, &streams, Some(rest)).map_err(io::Error::from)?;
-            if ready.switch && switch.stage() > StopStage::Run {
+            if ready.switch && switch.drain_and_get_stage() > StopStage::Run {
                 return Err(WarmError::Stopped);
             }
             if ready.ended {
@@ -237,7 +240,7 @@ impl Worker {
                 let output = self.await_end(engine, streams, limits, switch);
                 return Err(match output {
                     Some(output) => WarmError::Ended(Box::new(output)),
-                    None if switch.stage() > StopStage::Run => WarmError::Stopped,
+                    None if switch.drain_and_get_stage() > StopStage::Run => WarmError::Stopped,
                     None => io::Error::from(ErrorKind::BrokenPipe).into(),
                 });
             }

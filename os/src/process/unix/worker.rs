@@ -86,7 +86,7 @@ impl Worker {
             .retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
         let command = launcher.command(launch)?;
         let program = Path::new(command.get_program()).to_owned();
-        let input = launcher.input(launch)?;
+        let input = launcher.open_input(launch)?;
         let mut spawner = Spawner::new(
             command,
             launch.wiring,
@@ -157,7 +157,7 @@ impl Worker {
         switch: &StopSwitch,
         inspector: Option<&dyn HangInspector>,
     ) -> Option<Ended> {
-        server.tests += 1;
+        server.test_count += 1;
         let mut starter = Starter::Fork { server, args };
         match self.supervise(
             &mut starter,
@@ -287,7 +287,7 @@ impl Worker {
                     leader.signal(Signal::CONT);
                 }
                 if ready.switch {
-                    let stage = switch.stage();
+                    let stage = switch.drain_and_get_stage();
                     stopped |= stage > StopStage::Run;
                     if let Some((signal, next)) = phase.stopped(clock.now(), stage) {
                         leader.signal(signal);
@@ -529,7 +529,7 @@ impl Leader<'_> {
             .take()
             .ok_or_else(|| io::Error::other("the process was reaped already"))?;
         self.server
-            .map_or_else(|| reap(child), PersistentProcess::status_of_fork)
+            .map_or_else(|| reap(child), PersistentProcess::read_fork_status)
     }
 }
 
@@ -668,7 +668,7 @@ pub(super) fn read_until(
             break;
         };
         if ready.switch {
-            let stage = switch.stage();
+            let stage = switch.drain_and_get_stage();
             stopped |= stage > StopStage::Run;
             if stage == StopStage::Kill {
                 break;

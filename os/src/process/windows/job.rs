@@ -57,7 +57,7 @@ impl Job {
             JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
         )?;
         // Until the process is in this job, only the outer job can kill it.
-        own_job();
+        enter_own_job();
         // Start suspended, so that the process is in the job before it can spawn others. A separate
         // group keeps it from receiving the user's Ctrl-C, which would look like a crash.
         let mut leader = command
@@ -194,7 +194,7 @@ pub(super) fn forbid_dialogs() {
 
 /// Returns this process's job, which kills everything that it started when it exits. The first call
 /// enters the job.
-fn own_job() -> Option<&'static OwnedHandle> {
+fn enter_own_job() -> Option<&'static OwnedHandle> {
     // A process cannot leave a job, so one is kept for its whole lifetime.
     static JOB: OnceLock<Option<OwnedHandle>> = OnceLock::new();
     let enter = || {
@@ -218,7 +218,7 @@ fn own_job() -> Option<&'static OwnedHandle> {
 /// Calls a function that starts a program which must outlive this one, such as a browser.
 pub fn starting_detached<T>(start: impl FnOnce() -> T) -> T {
     let allow = |flags| {
-        if let Some(job) = own_job()
+        if let Some(job) = enter_own_job()
             && let Err(error) = set_limits(job, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | flags)
         {
             log::debug!("cannot change the job of this process: {error}");

@@ -64,7 +64,11 @@ impl Worker {
     ) -> Result<Ended, ProcessError> {
         let mut command = launcher.command(launch)?;
         let program = PathBuf::from(command.get_program());
-        command.stdin(launcher.input(launch)?.map_or(Stdio::null(), Stdio::from));
+        command.stdin(
+            launcher
+                .open_input(launch)?
+                .map_or(Stdio::null(), Stdio::from),
+        );
         let ([out, err], one_pipe) = connect(&mut command, launch.wiring).map_err(|error| {
             ProcessError::Prepare(format!(
                 "cannot open a file or terminal for its output: {error}"
@@ -137,7 +141,7 @@ impl Worker {
                     // The exit event may still be queued behind output.
                     has_ended |= age >= limits.timeout && job.leader.try_wait()?.is_some();
                     timed_out = !has_ended && age >= limits.timeout;
-                    stopped = !has_ended && switch.stage() > StopStage::Run;
+                    stopped = !has_ended && switch.drain_and_get_stage() > StopStage::Run;
                     if has_ended && reports_leftovers {
                         left_behind = job.left_behind();
                     }

@@ -123,12 +123,12 @@ impl Collector {
             self.set_key(text.to_owned());
             return Ok(());
         }
-        let taken = self.take(text, null, line);
+        let stored = self.store_value(text, null, line);
         self.end_value();
-        taken
+        stored
     }
 
-    fn take(&mut self, text: &str, null: bool, line: usize) -> Result<(), LineError> {
+    fn store_value(&mut self, text: &str, null: bool, line: usize) -> Result<(), LineError> {
         let depth = self.open.len();
         let inner = self.keys.last().cloned().flatten();
         let Some(key) = self.keys.first().and_then(|key| key.as_deref()) else {

@@ -45,7 +45,7 @@ pub struct Generated {
 /// The program is unsupported, fails, or exceeds a limit. The diagnostic includes the position.
 pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
     let mut run = Run::default();
-    let globals = run.scope(None);
+    let globals = run.new_scope(None);
     globals.set("Test", ObjectValue::TestFunction);
     globals.set("Template", ObjectValue::TemplateFunction);
     let result = parse(text).and_then(|program| run.block(&program, &globals));
@@ -114,7 +114,7 @@ impl Run {
         Ok(())
     }
 
-    fn scope(&mut self, outer: Option<Rc<Scope>>) -> Rc<Scope> {
+    fn new_scope(&mut self, outer: Option<Rc<Scope>>) -> Rc<Scope> {
         let scope = Rc::new(Scope {
             names: RefCell::default(),
             outer,
@@ -405,7 +405,7 @@ impl Run {
     ) -> Result<ObjectValue, Problem> {
         match function {
             ObjectValue::Function(function, defaults, outer) => {
-                let scope = self.scope(Some(outer));
+                let scope = self.new_scope(Some(outer));
                 for (i, ((name, _), default)) in
                     function.parameters.iter().zip(defaults.iter()).enumerate()
                 {
@@ -451,7 +451,7 @@ impl Run {
                     }
                 };
                 given.check_all_used(at, 4)?;
-                self.test(
+                self.add_test(
                     at,
                     name.to_string(),
                     source.to_string(),
@@ -484,7 +484,7 @@ impl Run {
                     }
                 }
                 let [name, source] = texts;
-                self.test(at, name, source, expectation, Vec::new())
+                self.add_test(at, name, source, expectation, Vec::new())
             }
             ObjectValue::Method(pairs, is_keys) => {
                 given.check_all_used(at, 0)?;
@@ -497,7 +497,7 @@ impl Run {
         }
     }
 
-    fn test(
+    fn add_test(
         &mut self,
         at: usize,
         name: String,

@@ -51,7 +51,7 @@ impl ShellProbe {
         host: &Host,
         tests: &[HostCheck],
     ) -> Result<Option<String>, HostError> {
-        for group in tests.chunks(checks::WARM_GROUP) {
+        for group in tests.chunks(checks::WARM_GROUP_SIZE) {
             let mut prepared = Vec::new();
             for (number, test) in group.iter().enumerate() {
                 prepared.extend(self.prepare_warm(host, test, number)?);

@@ -13,7 +13,7 @@ use crate::kit::options::Options;
 const CONFIG_FILE: &str = "v8_build_config.json";
 /// The directories in which V8's developers keep their builds, one per subdirectory: created by
 /// `tools/dev/gm.py` and by plain `gn`, respectively.
-const BUILDS: [&str; 2] = ["out", "out.gn"];
+const BUILD_PARENTS: [&str; 2] = ["out", "out.gn"];
 
 /// A build with its configuration.
 #[derive(Debug)]
@@ -92,7 +92,7 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
 /// Returns the sorted directories of the builds in `out` and `out.gn`, relative to the root.
 pub fn builds(root: &ReadRoot) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
-    for parent in BUILDS {
+    for parent in BUILD_PARENTS {
         found.extend(
             names_in(root, parent)
                 .iter()

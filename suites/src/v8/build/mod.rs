@@ -156,7 +156,7 @@ impl V8Build {
             (false, true, Dchecks::Mode) => Mode::ReleaseWithDchecks,
             _ => Mode::Release,
         };
-        build.check_options(options, dialect, &file)
+        build.reconciled_with_options(options, dialect, &file)
     }
 
     /// Returns the build in `OUTDIR/ARCH.MODE` that the options select, or the only one if they
@@ -279,7 +279,7 @@ impl V8Build {
 
     /// Checks that `--arch` and `--mode` agree with the configuration. Modes other than release and
     /// debug replace the configured mode.
-    fn check_options(
+    fn reconciled_with_options(
         mut self,
         options: &Options,
         dialect: &Dialect,

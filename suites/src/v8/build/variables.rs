@@ -161,7 +161,7 @@ pub fn variables(
         }
     }
     variables.set(ALWAYS, true);
-    variables.constants(constants(tables, dialect).iter().map(String::as_str));
+    variables.define_constants(constants(tables, dialect).iter().map(String::as_str));
     for name in dialect.false_variables {
         variables.set(*name, false);
     }

@@ -26,7 +26,7 @@ const ORDER: &[Part] = &[
 ];
 
 /// The order for message tests, in which the source's flags precede the mode's.
-const SOURCE_FIRST: &[Part] = &[
+const SOURCE_BEFORE_MODE: &[Part] = &[
     Part::Seed,
     Part::Status,
     Part::Variant,
@@ -66,7 +66,7 @@ const MJSUNIT_5: SuiteRules = SuiteRules {
 };
 
 const MESSAGE_5: SuiteRules = SuiteRules {
-    order: SOURCE_FIRST,
+    order: SOURCE_BEFORE_MODE,
     variants: SuiteVariants::And("preparser"),
     ..MESSAGE_7_6
 };
@@ -103,7 +103,7 @@ const BENCHMARKS_5: SuiteRules = SuiteRules {
 };
 
 /// The order in which the suite's flags come after the mode's.
-const MODE_FIRST: &[Part] = &[
+const MODE_BEFORE_SUITE: &[Part] = &[
     Part::Seed,
     Part::Status,
     Part::Variant,
@@ -139,7 +139,7 @@ const UNITTESTS_5: SuiteRules = SuiteRules {
 
 const PROMISES_5: SuiteRules = SuiteRules {
     name: "promises-aplus",
-    order: MODE_FIRST,
+    order: MODE_BEFORE_SUITE,
     test_dirs: &["promises-tests/lib/tests"],
     before: &[
         "lib/global.js",
@@ -157,7 +157,7 @@ const PROMISES_5: SuiteRules = SuiteRules {
 /// The test262 suite, which places its flags among its files.
 const TEST262_5: SuiteRules = SuiteRules {
     extensions: JS,
-    order: MODE_FIRST,
+    order: MODE_BEFORE_SUITE,
     test_dirs: &["data/test"],
     excluded_suffixes: &[],
     ..TEST262
@@ -165,7 +165,7 @@ const TEST262_5: SuiteRules = SuiteRules {
 
 const SIMDJS_5: SuiteRules = SuiteRules {
     name: "simdjs",
-    order: MODE_FIRST,
+    order: MODE_BEFORE_SUITE,
     listing: Listing::SimdJs,
     judging: Judging::Failed,
     ..CLASSIC
@@ -227,7 +227,7 @@ const SUITES_5_4: Suites = Suites::new(&[
     FUZZER_5,
     BENCHMARKS_5,
     SuiteRules {
-        order: MODE_FIRST,
+        order: MODE_BEFORE_SUITE,
         extensions: JS,
         ..MOZILLA
     },
@@ -297,7 +297,7 @@ const MJSUNIT_3: SuiteRules = SuiteRules {
         ..MJSUNIT.directives
     },
     harness_optional: false,
-    order: SOURCE_FIRST,
+    order: SOURCE_BEFORE_MODE,
     ..MJSUNIT_5
 };
 
@@ -499,7 +499,7 @@ pub const V3_25: Dialect = Dialect {
 /// V8 3.14 and adjacent versions (2012): status files use a line-based syntax.
 pub const V3_14: Dialect = Dialect {
     name: "V8 3.14",
-    order: SOURCE_FIRST,
+    order: SOURCE_BEFORE_MODE,
     debug_flags: &[
         "--nobreak-on-abort",
         "--nodead-code-elimination",

@@ -35,10 +35,10 @@ pub fn rules(root: &ReadRoot) -> (Dialect, Vec<String>) {
         texts: BTreeMap::new(),
         warnings: Vec::new(),
     };
-    code.rules_of_builds(&mut rules);
-    code.rules_of_commands(&mut rules);
-    code.rules_of_judges(&mut rules);
-    code.rules_of_suites(&mut rules);
+    code.detect_build_rules(&mut rules);
+    code.detect_command_rules(&mut rules);
+    code.detect_judge_rules(&mut rules);
+    code.detect_suite_rules(&mut rules);
     if !root.join("tools/testrunner").is_dir() {
         let warning = format!(
             "there is no tools/testrunner; using the variants and flags of {}",
@@ -58,12 +58,12 @@ struct RunnerCode<'a> {
 }
 
 impl RunnerCode<'_> {
-    fn rules_of_builds(&mut self, rules: &mut Dialect) {
+    fn detect_build_rules(&mut self, rules: &mut Dialect) {
         // These rules are additions, so the only old code to look for is the enclosing function.
         let environment = "def _setup_env(";
         rules.corruption_api_disables_lsan =
-            self.is_new(BASE_RUNNER, "memory_corruption_api", environment);
-        if self.is_new(BASE_RUNNER, "sandbox_hardware_support", environment) {
+            self.is_new_or_warn(BASE_RUNNER, "memory_corruption_api", environment);
+        if self.is_new_or_warn(BASE_RUNNER, "sandbox_hardware_support", environment) {
             rules.hardware_sandbox_env = &[
                 ("LD_BIND_NOW", "1"),
                 ("GLIBC_TUNABLES", "glibc.pthread.rseq=0"),
@@ -81,8 +81,8 @@ impl RunnerCode<'_> {
         }
     }
 
-    fn rules_of_commands(&mut self, rules: &mut Dialect) {
-        rules.relative_paths = self.is_new(
+    fn detect_command_rules(&mut self, rules: &mut Dialect) {
+        rules.relative_paths = self.is_new_or_warn(
             TEST_CASE,
             "relative_to(cwd)",
             "self._get_files_params() + self.get_flags()",
@@ -91,12 +91,12 @@ impl RunnerCode<'_> {
         // In newer versions, `negate_flag` has moved from `testcase.py` to `variants.py`.
         contradictions.values_lack_negation = !self
             .has(TEST_CASE, "def negate_flag(normalized_flag)")
-            && self.is_new(
+            && self.is_new_or_warn(
                 VARIANTS,
                 "'=' in flag",
                 "def negate_flag(flag): if flag.startswith(",
             );
-        contradictions.fuzzing_covers_all = self.is_new(
+        contradictions.fuzzing_covers_all = self.is_new_or_warn(
             TEST_CASE,
             "'--fuzzing' in flags",
             "remove_flags_after(flags, '--fuzzing')",
@@ -108,8 +108,8 @@ impl RunnerCode<'_> {
             self.has(TEST_CASE, "'--allow-overwriting-for-next-flag'");
     }
 
-    fn rules_of_judges(&mut self, rules: &mut Dialect) {
-        rules.lines_skip_unknown_flags = self.is_new(
+    fn detect_judge_rules(&mut self, rules: &mut Dialect) {
+        rules.lines_skip_unknown_flags = self.is_new_or_warn(
             LINES,
             "startswith('Warning: unknown flag')",
             "'Warning: unknown flag --enable-slow-asserts.'",
@@ -124,14 +124,14 @@ impl RunnerCode<'_> {
         rules.lines_every_block = !lines
             .windows(2)
             .any(|two| two == ["          return True", "      return False"]);
-        if self.is_new(
+        if self.is_new_or_warn(
             MESSAGE,
             "startswith('V8 is running with')",
             &format!("'{EXPERIMENTAL}'"),
         ) {
             rules.templates.ignored_prefixes = &["V8 is running with"];
         }
-        rules.filecheck.with_stderr = self.is_new(
+        rules.filecheck.with_stderr = self.is_new_or_warn(
             FILECHECK,
             "output.stderr.encode",
             "input=output.stdout.encode('utf-8'),",
@@ -140,7 +140,7 @@ impl RunnerCode<'_> {
 
     /// Detects the rules of individual suites. No complete tree after 13.8 was available, so these
     /// rules are based on single files that other projects copied from V8.
-    fn rules_of_suites(&mut self, rules: &mut Dialect) {
+    fn detect_suite_rules(&mut self, rules: &mut Dialect) {
         if self.has(FILECHECK, "output.exit_code") {
             let config = "test/filecheck/testcfg.py";
             rules.filecheck.exit = if self.has(
@@ -166,7 +166,7 @@ impl RunnerCode<'_> {
 
     /// Whether the new form of a rule applies, given a snippet of its new code and one of its old
     /// code.
-    fn is_new(&mut self, file: &'static str, new: &str, old: &str) -> bool {
+    fn is_new_or_warn(&mut self, file: &'static str, new: &str, old: &str) -> bool {
         if self.has(file, new) {
             return true;
         }

@@ -182,7 +182,7 @@ const CONFIG_7_0: &[ConfigKey] = &[
     key("is_ubsan_vptr", "ubsan_vptr"),
 ];
 
-const MODE_LAST: &[Part] = &[
+const MODE_AFTER_VARIANT: &[Part] = &[
     Part::Files,
     Part::Seed,
     Part::Extra,
@@ -253,7 +253,7 @@ const TIMEOUTS_8_4: Timeouts = Timeouts {
 /// V8 8.0 to 8.4.
 pub const V8_4: Dialect = Dialect {
     name: "V8 8.4",
-    order: MODE_LAST,
+    order: MODE_AFTER_VARIANT,
     build: BuildRules {
         keys: ConfigKeys::Named(CONFIG_8_4),
         dchecks: Dchecks::StatusOnly,

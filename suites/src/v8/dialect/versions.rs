@@ -451,7 +451,7 @@ pub(super) const TIMEOUTS_9_2: Timeouts = Timeouts {
     always: 1.0,
 };
 
-const MODE_FIRST: &[Part] = &[
+const MODE_BEFORE_EXTRA: &[Part] = &[
     Part::Files,
     Part::Seed,
     Part::Mode,
@@ -487,7 +487,7 @@ pub(super) const VERSIONS: &[Since] = &[Since::new(9, 2, &V9_2)];
 /// The rules of V8 9.2, the base of all others.
 pub const V9_2: Dialect = Dialect {
     name: "V8 9.2",
-    order: MODE_FIRST,
+    order: MODE_BEFORE_EXTRA,
     debug_flags: &["--nohard-abort", "--enable-slow-asserts", "--verify-heap"],
     debug_flags_by_property: &[],
     release_flags: &["--nohard-abort"],

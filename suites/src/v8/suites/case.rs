@@ -294,7 +294,7 @@ impl V8Test {
             suite, prepared, ..
         } = self;
         let dialect = suite.tree.dialect();
-        let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
+        let relative_path = || suite.relative_path(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
         match judging {
             // V8's runner checks only the exit code, and so passes tests that did not run to
@@ -320,13 +320,13 @@ impl V8Test {
                     fails,
                     with_stderr: dialect.filecheck.with_stderr,
                 };
-                (judge, Some(suite.dir.arg(&file_name())))
+                (judge, Some(suite.dir.arg(&relative_path())))
             }
             Judging::Template => {
                 let file = if dialect.message_basename_is_js {
                     format!("{name}.js")
                 } else {
-                    file_name()
+                    relative_path()
                 };
                 let judge = Judge::Template {
                     // Any component of the name may be `fail`: a file named fail.js counts, as does

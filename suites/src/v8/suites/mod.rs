@@ -115,7 +115,7 @@ impl V8Suite {
     }
 
     /// Returns the path of a test's file relative to its test directory.
-    pub fn file_name(&self, name: &str, key: FileKey) -> String {
+    pub fn relative_path(&self, name: &str, key: FileKey) -> String {
         let extension = self
             .rules
             .extensions
@@ -127,12 +127,12 @@ impl V8Suite {
 
     /// Returns a test's file as an argument of the command line.
     pub fn file(&self, name: &str, key: FileKey) -> Arg {
-        self.dir_of(key).arg(&self.file_name(name, key))
+        self.dir_of(key).arg(&self.relative_path(name, key))
     }
 
     /// Returns the path of a test's file.
     pub fn path(&self, name: &str, key: FileKey) -> PathBuf {
-        self.dir_of(key).join(self.file_name(name, key))
+        self.dir_of(key).join(self.relative_path(name, key))
     }
 
     /// Returns whether any test is run by the suite's program.
@@ -149,7 +149,7 @@ const WAITING_SHELL: &str = "inspector-test";
 
 impl V8Suite {
     /// Visits the tests that are files.
-    fn files(
+    fn visit_files(
         &self,
         enter: &dyn Fn(&str) -> bool,
         visit: &mut dyn FnMut(&str, TestKey),
@@ -261,7 +261,7 @@ impl SuiteKind for Arc<V8Suite> {
             visit(&test.name, TestKey(number));
         }
         if self.rules.listing == Listing::Files {
-            self.files(enter, visit, warnings)
+            self.visit_files(enter, visit, warnings)
         } else {
             Ok(())
         }

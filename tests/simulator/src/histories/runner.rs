@@ -276,7 +276,7 @@ impl Runner {
         self.audit.trust_is(room, &daemon.trusted);
         let plan = &room.plan.runs[self.run];
         let others_join = plan.local_jobs > 0 && !plan.names_peers;
-        for change in self.known.changes(&daemon.peers(room)) {
+        for change in self.known.update(&daemon.peers(room)) {
             match change {
                 PeerChange::Distrusted { key, reason } => {
                     self.trusted.remove(key);

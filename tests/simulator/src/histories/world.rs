@@ -400,7 +400,7 @@ impl World {
         let Some(daemon) = &self.daemons[machine] else {
             return Some(format!("m{machine} has no daemon"));
         };
-        if daemon.work.queue.clients() > 0 {
+        if daemon.work.queue.client_count() > 0 {
             return Some(format!("m{machine} still has a client"));
         }
         self.room.enter(daemon.pid);

@@ -91,7 +91,7 @@ impl SlurmJob {
         which::which("sbatch").map_err(|_| LaunchError::NoProgram("sbatch".into()))?;
         for name in ["bin", "slurm"] {
             let dir = options.directory.join(name);
-            make_private(&dir).map_err(|error| {
+            create_and_check_private(&dir).map_err(|error| {
                 LaunchError::file("use", &dir)(error)
                     .with_advice(Some("or set launch.slurm.directory".into()))
             })?;
@@ -264,7 +264,7 @@ fn remove_old_copies(dir: &Path) -> io::Result<()> {
 
 /// Creates a directory unless it exists, and checks that only this user and root can replace the
 /// user's files in it.
-fn make_private(dir: &Path) -> io::Result<()> {
+fn create_and_check_private(dir: &Path) -> io::Result<()> {
     // When root runs tests, they run as another user, who needs access to the binary and the store.
     let mode = if guest_user().is_some() { 0o711 } else { 0o700 };
     DirBuilder::new().recursive(true).mode(mode).create(dir)?;

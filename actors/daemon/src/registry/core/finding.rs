@@ -109,7 +109,7 @@ impl RegistryCore {
         effects: &mut Vec<Effect>,
     ) {
         match message {
-            HintMessage::SeenAt(host) => self.own_hint.seen_at(host.to_canonical()),
+            HintMessage::SeenAt(host) => self.own_hint.record_seen_at(host.to_canonical()),
             HintMessage::Want(wanted) => {
                 let hints: Vec<_> = wanted
                     .iter()
@@ -212,7 +212,7 @@ impl RegistryCore {
                 }
             }
         }
-        if let Some((neighbour, wanted)) = self.search.request(now, &self.table) {
+        if let Some((neighbour, wanted)) = self.search.take_due_request(now, &self.table) {
             effects.push(Effect::Tell(neighbour, HintMessage::Want(wanted)));
         }
     }

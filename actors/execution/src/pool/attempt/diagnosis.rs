@@ -127,7 +127,7 @@ impl<'a> Attempt<'a> {
     /// Prepares another process for the test, first cleaning up what the previous one left behind,
     /// such as files and bound ports.
     fn prepare_again(&mut self, case: &TestCase) -> Result<TestLaunch<'a>, ScratchError> {
-        self.scratch_dir.clear();
+        self.scratch_dir.clear_test_dir();
         self.scratch_dir.dir_for_test()?;
         self.end_orphans();
         self.prepare(case)

@@ -73,7 +73,7 @@ impl<'a> Attempt<'a> {
             match self
                 .control
                 .setup_commands
-                .result(command, || self.run_setup(command))
+                .get_or_run(command, || self.run_setup(command))
             {
                 Some(Ok(())) => {}
                 None => return LeaseResult::Withdrawn,

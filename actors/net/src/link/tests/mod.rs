@@ -440,7 +440,7 @@ async fn a_silent_peer_is_suspected_recovers_and_is_lost() {
 async fn a_peer_that_does_not_read_is_closed_and_memory_stays_bounded() {
     tokio::time::pause();
     let (mut a, b) = Peer::pair();
-    a.settings.outgoing = 100_000;
+    a.settings.max_queued_bytes = 100_000;
     let (mut peer, stream) = duplex(4096);
     let link = a.link_over(stream, &b);
     greet(&mut peer).await;

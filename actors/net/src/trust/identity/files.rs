@@ -18,7 +18,7 @@ pub const PUBLIC: u32 = 0o644;
 
 /// Creates the directory and its parents unless they exist. New ones get `mode`, restricted further
 /// by the umask.
-pub fn directory(path: &Path, mode: u32) -> Result<(), HomeError> {
+pub fn create_directory(path: &Path, mode: u32) -> Result<(), HomeError> {
     let made = fs::DirBuilder::new()
         .recursive(true)
         .mode(mode)

@@ -133,9 +133,9 @@ impl Home {
     /// # Errors
     /// [`HomeError`], also when the existing key cannot be used.
     pub fn setup(&self) -> Result<(Identity, bool), HomeError> {
-        files::directory(&self.root, 0o755)?;
+        files::create_directory(&self.root, 0o755)?;
         for (directory, mode) in self.directories().iter().zip([0o700, 0o755, 0o755]) {
-            files::directory(directory, mode)?;
+            files::create_directory(directory, mode)?;
         }
         let lock = self.lock()?;
         // A running daemon may be writing: its temporary files are not leftovers.
@@ -200,7 +200,7 @@ impl Home {
     pub fn read_or_create_secret(&self, name: &Path, new: &str) -> Result<String, HomeError> {
         let path = self.root.join(name);
         if path.symlink_metadata().is_err() {
-            files::directory(path.parent().unwrap_or(&self.root), 0o700)?;
+            files::create_directory(path.parent().unwrap_or(&self.root), 0o700)?;
             files::create(&path, new.as_bytes(), PRIVATE)?;
         }
         Ok(String::from_utf8_lossy(&files::read_private(&path, 4096)?).into_owned())

@@ -42,7 +42,7 @@ impl Compact {
         }
     }
 
-    fn status(&mut self, event: &Event, name: &str) {
+    fn draw_status(&mut self, event: &Event, name: &str) {
         let elapsed = format::clock(event.elapsed);
         let percent = format!("% {:3}", event.stats.percent());
         let passed = format!("+{:4}", event.stats.counts.expected);
@@ -93,21 +93,21 @@ impl Reporter for Compact {
                 if !block.is_empty() {
                     self.print(&block);
                 }
-                self.status(event, &report.name.path());
+                self.draw_status(event, &report.name.path());
             }
             EventKind::Rerun(report) => {
                 let block = failure::rerun(report, &self.context, &self.console);
                 self.print(&block);
-                self.status(event, &report.name.path());
+                self.draw_status(event, &report.name.path());
             }
             EventKind::RunFinished(_) => {
-                self.status(event, "Done");
+                self.draw_status(event, "Done");
                 self.status_width = 0;
                 self.console.line("");
             }
             EventKind::Sending { .. } => {
                 if let Some(line) = self.sending.line() {
-                    self.status(event, &line);
+                    self.draw_status(event, &line);
                 }
             }
             // Clear the status line, since the user's shell is about to print its prompt there.

@@ -466,7 +466,7 @@ struct CommonFields {
 }
 
 /// Counts the commas outside of strings.
-fn separators(json: &[u8]) -> usize {
+fn separator_count(json: &[u8]) -> usize {
     let mut count = 0;
     let mut in_string = false;
     let mut is_escaped = false;
@@ -499,7 +499,7 @@ pub enum VersionError {
 impl EventLine {
     /// Parses a line. Returns `None` if its type is unknown.
     pub fn parse(line: &[u8]) -> serde_json::Result<Option<Self>> {
-        if line.len() > MAX_VALUES && separators(line) >= MAX_VALUES {
+        if line.len() > MAX_VALUES && separator_count(line) >= MAX_VALUES {
             return Err(serde_json::Error::custom(format!(
                 "it has more than {MAX_VALUES} values"
             )));

@@ -203,7 +203,7 @@ impl Mover {
             }
             let full_path = repository.top.join(path);
             if entry.is_submodule() && !target.has_submodule(path) {
-                remove_submodule(repository, &shelf, path)?;
+                set_aside_submodule(repository, &shelf, path)?;
             }
             if !changed.contains(path)
                 && !self.originals.contains_key(&full_path)
@@ -220,7 +220,7 @@ impl Mover {
             // On a case-insensitive file system, a file renamed from `a` to `A` would look like an
             // untracked file at the new path, and must not be shelved.
             let is_case_rename = leaving.contains(&path.as_os_str().to_ascii_lowercase());
-            if !(is_case_rename && repository.is_set("core.ignoreCase")) {
+            if !(is_case_rename && repository.is_true("core.ignoreCase")) {
                 shelf.make_room(path, current)?;
             }
         }
@@ -268,7 +268,7 @@ impl Mover {
 }
 
 /// Removes a submodule from the working tree.
-fn remove_submodule(
+fn set_aside_submodule(
     parent: &Repository,
     shelf: &Shelf<'_>,
     path: &Path,

@@ -153,9 +153,9 @@ impl TapReader {
         if !is_nested {
             let message = MESSAGE.captures(text);
             self.is_in_message = message.is_some();
-            records.add_message(message.as_ref().map_or("", |found| &found["text"]));
+            records.append_to_last_message(message.as_ref().map_or("", |found| &found["text"]));
         } else if self.is_in_message {
-            records.add_message(&format!("{text} "));
+            records.append_to_last_message(&format!("{text} "));
         }
     }
 
@@ -173,7 +173,7 @@ impl TapReader {
         }
         if let Some(plan) = PLAN.captures(text) {
             let count = plan["count"].parse().unwrap_or(usize::MAX);
-            let document = self.document(depth, records);
+            let document = self.get_or_open_document(depth, records);
             document.is_closed = !document.numbers.is_empty();
             if document.plan.replace(count).is_some() {
                 return Err((SubtestStatus::Error, "the TAP output has two plans".into()));
@@ -194,7 +194,7 @@ impl TapReader {
         records: &mut Records,
     ) -> Result<(), TapError> {
         let part = |name| point.name(name).map_or("", |part| part.as_str().trim());
-        let document = self.document(depth, records);
+        let document = self.get_or_open_document(depth, records);
         if document.is_closed {
             let why = "the plan is in the middle of the test points";
             return Err((SubtestStatus::Error, why.into()));
@@ -241,7 +241,7 @@ impl TapReader {
     }
 
     /// Returns the document of a level of nesting, and opens it if necessary.
-    fn document(&mut self, depth: usize, records: &Records) -> &mut Document {
+    fn get_or_open_document(&mut self, depth: usize, records: &Records) -> &mut Document {
         while self.documents.len() <= depth {
             self.documents.push(Document {
                 start: records.subtests.len(),
