@@ -127,7 +127,7 @@ impl AggregatorCore {
                 self.infra_errors.push(error);
             }
             AggregatorMsg::Left { test, runs_on } => {
-                self.progress.record_left_executor(test, runs_on)
+                self.progress.record_left_executor(test, runs_on);
             }
             AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
             AggregatorMsg::Over { not_run, all_found } => {

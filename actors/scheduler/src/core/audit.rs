@@ -45,6 +45,14 @@ impl SchedulerCore {
     }
 
     fn audit(&mut self, peer: &str, index: Index, class: Class) {
+        // A verdict can depend on two peers. Keep its audit, but apply the stricter rules for a
+        // discredited peer.
+        if let Some(open) = self.confirmations.open.get_mut(&index) {
+            if self.trust.is_discredited(peer) {
+                peer.clone_into(&mut open.peer);
+            }
+            return;
+        }
         let audit = Confirmation::new(Purpose::Audit, peer.to_owned(), class, MAX_ATTEMPTS);
         self.confirmations.open.insert(index, audit);
         self.queue_confirmation(index);
@@ -133,14 +141,20 @@ impl SchedulerCore {
             return;
         };
         let (ballot, class) = (&audit.ballot, audit.class);
+        let audited = Place::Peer(audit.peer.clone());
         // A single auditing peer may itself be wrong, so its results alone only fail the audit once
         // no other machine is available.
         let first = ballot.results.first().map(|result| &result.place);
         let is_independent =
             |result: &Attempt| result.place == Place::Local || Some(&result.place) != first;
-        if let Some(place) = self.reproduced_on(index, audit).cloned() {
+        if let Some(place) = reproduced_on(audit).cloned() {
             self.close_confirmation(index);
             self.attribute_to(&place, index, class);
+        } else if let Some(place) = self.seconded_by(index, audit).cloned() {
+            // The verdict now depends on both peers, and is audited again if either is discredited.
+            self.close_confirmation(index);
+            self.attribute_to(&place, index, class);
+            self.attribute_to(&audited, index, class);
         } else if ballot.results.len() >= MAX_ATTEMPTS && ballot.results.iter().any(is_independent)
         {
             self.fail_audit(index, effects);
@@ -149,22 +163,10 @@ impl SchedulerCore {
         }
     }
 
-    /// Returns a machine that has reproduced the verdict of an audit convincingly.
-    ///
-    /// A peer that broke after earning trust would reproduce every false failure. A failure
-    /// therefore needs a second peer, unless the first has also passed the test, which shows that
-    /// the test is flaky. If no other is available, the audited peer itself counts as the second,
-    /// unless it is discredited.
-    fn reproduced_on<'a>(&self, index: Index, audit: &'a Confirmation) -> Option<&'a Place> {
-        let agreeing = audit.ballot.places(audit.class);
-        let place = *agreeing.last()?;
-        if audit.class == Class::Expected
-            || *place == Place::Local
-            || agreeing.len() > 1
-            || audit.ballot.has(place, Class::Expected)
-        {
-            return Some(place);
-        }
+    /// Returns the only peer that can audit a verdict, if it agrees with the audited peer. That is
+    /// enough unless the audited peer is discredited.
+    fn seconded_by<'a>(&self, index: Index, audit: &'a Confirmation) -> Option<&'a Place> {
+        let place = *audit.ballot.places(audit.class).last()?;
         let is_contradicted = audit.ballot.common_class().is_none();
         if is_contradicted || self.trust.is_discredited(&audit.peer) {
             return None;
@@ -228,4 +230,19 @@ impl SchedulerCore {
         effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));
         effects.push(Effect::event(EventKind::Stopping(StopReason::WrongResults)));
     }
+}
+
+/// Returns a machine that has reproduced the verdict of an audit convincingly.
+///
+/// A peer that broke after earning trust would reproduce every false failure. A failure therefore
+/// needs a second peer, unless the first has also passed the test, which shows that the test is
+/// flaky.
+fn reproduced_on(audit: &Confirmation) -> Option<&Place> {
+    let agreeing = audit.ballot.places(audit.class);
+    let place = *agreeing.last()?;
+    let is_convincing = audit.class == Class::Expected
+        || *place == Place::Local
+        || agreeing.len() > 1
+        || audit.ballot.has(place, Class::Expected);
+    is_convincing.then_some(place)
 }

@@ -280,7 +280,9 @@ impl SchedulerCore {
                 self.confirmations.awaiting.push(index);
                 return;
             }
-            if confirmation.rounds >= confirmation.max_rounds {
+            // An audit that one peer has reproduced needs a second peer, not another round.
+            let is_reproduced = confirmation.ballot.common_class() == Some(confirmation.class);
+            if is_reproduced || confirmation.rounds >= confirmation.max_rounds {
                 self.confirmations.undecided.push(index);
                 // Stop counting it against the peer, which would otherwise stay throttled and
                 // receive no tests, so that the run would never become idle.

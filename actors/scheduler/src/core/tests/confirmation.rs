@@ -334,6 +334,24 @@ fn one_remaining_peer_cannot_vouch_for_a_failure_of_a_discredited_one() {
 }
 
 #[test]
+fn a_failure_that_one_peer_seconded_is_audited_again_if_either_peer_is_discredited() {
+    for discredited in ["ada", "bob"] {
+        let mut run = Run::new();
+        run.join(HERE, 0);
+        run.join(BOB, 1);
+        run.find(plain([5]));
+        assert_eq!(run.fail(BOB).verdicts(), [failed(5).on(BOB)]);
+        run.join(ADA, 1);
+        run.fail(ADA);
+        assert!(run.core.confirmations.is_empty());
+        for _ in 0..MAX_OVERRULED {
+            run.core.overrule(discredited, &mut Vec::new());
+        }
+        assert!(!run.core.confirmations.is_empty(), "{discredited}");
+    }
+}
+
+#[test]
 fn a_peer_confirms_failures_while_this_machine_is_behind_but_is_no_witness_for_them() {
     let mut run = Run::new();
     run.join(BOB, 1);
@@ -343,7 +361,7 @@ fn a_peer_confirms_failures_while_this_machine_is_behind_but_is_no_witness_for_t
     run.join(ADA, 1);
     for test in 50..53 {
         find_without(&mut run, test, &[BOB, HERE]);
-        finish_all(&mut run, &[(ADA, Outcome::Pass), (BOB, Outcome::Pass)]);
+        finish_all(&mut run, &[ADA, BOB, HERE].map(|id| (id, Outcome::Pass)));
     }
 
     // This machine answers nothing, so Bob's samples pile up until Ada gets one.
@@ -351,8 +369,8 @@ fn a_peer_confirms_failures_while_this_machine_is_behind_but_is_no_witness_for_t
     while run.tests_at(ADA).is_empty() {
         test += 1;
         assert!(test < 500, "no sample went to Ada");
-        find_without(&mut run, test, &[ADA, HERE]);
-        run.fail(BOB);
+        find_without(&mut run, test, &[ADA]);
+        finish_all(&mut run, &[(BOB, Outcome::Fail)]);
     }
     assert_eq!(run.core.confirmations.waiting(), MAX_BACKLOG);
     assert_eq!(run.fail(ADA).verdicts(), [failed(test).on(BOB)]);
