@@ -285,7 +285,6 @@
     add_completion_callback(function (_, harness) {
       var report = function () {
         if (plan.isSmokeTest) checkRead();
-        if (!hearsRejections && !allowsErrors) record("check-stderr");
         finishHarness(HARNESS[harness.status], harness.message);
       };
       // A runtime reports a rejected promise only after the promise jobs. The harness then changes its status.
@@ -300,7 +299,10 @@
       if (!own) return;
       scope[name] = function (first, second) {
         var properties = second || first;
-        if (properties && properties.allow_uncaught_exception) allowsErrors = true;
+        if (properties && properties.allow_uncaught_exception) {
+          allowsErrors = true;
+          record("ignore-stderr");
+        }
         return apply(own, this, arguments);
       };
     });
@@ -317,6 +319,7 @@
       recordError(reason);
       listeners.unhandledrejection({ reason: reason });
     });
+    if (!hearsRejections) record("check-stderr");
     stay();
     evaluate(plan.scripts, onError);
   }

@@ -123,6 +123,17 @@ fn a_known_rejection_hides_no_other_even_in_truncated_output() {
 }
 
 #[test]
+fn a_logged_rejection_is_reported_even_if_the_harness_never_completes() {
+    let tree = runtime("", "{}");
+    tree.file("wpt/url/a.any.js", "async_test('late'); quit(0);");
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
+    let test = "printErr('Unhandled rejection: new'); async_test('late'); quit(0);";
+    tree.file("wpt/url/a.any.js", test);
+    let ran = tree.subcommand(&["--expectations=known-failures.txt"]);
+    says(&ran, 1, &["Unhandled rejection: new"]);
+}
+
+#[test]
 fn a_runtime_without_read_and_exit_skips_what_fetches() {
     let tree = runtime("delete globalThis.quit;", "{}");
     let fetching = "promise_test(async () => (await fetch('a.json')).json(), 'json');";

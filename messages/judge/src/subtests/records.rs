@@ -11,7 +11,8 @@
 //! | `subtest NAME` | a subtest was created; it is NOTRUN so far |
 //! | `status INDEX STATUS MESSAGE LINE` | the subtest with this index has started (TIMEOUT so far) or ended; line 0 is unknown |
 //! | `error MESSAGE` | an uncaught error that the file does not allow |
-//! | `check-stderr` | the file allows no errors, and the runtime reports a rejected promise only on standard error, if at all |
+//! | `check-stderr` | the runtime reports a rejected promise only on standard error, if at all |
+//! | `ignore-stderr` | the file allows uncaught errors, which cancels `check-stderr` |
 //! | `harness STATUS MESSAGE`, `skip REASON` | the last record |
 
 use std::collections::{HashMap, HashSet};
@@ -165,6 +166,7 @@ impl Records {
             }
             ["", "error", message] => self.add_error(self.text(message)?),
             ["", "check-stderr"] => self.checks_stderr = true,
+            ["", "ignore-stderr"] => self.checks_stderr = false,
             ["", "skip", reason] => self.skipped = Some(self.text(reason)?),
             _ => return None,
         }
