@@ -263,6 +263,24 @@ fn changes_that_git_cannot_stash_are_saved_one_by_one() {
 }
 
 #[test]
+fn a_directory_in_place_of_a_file_and_a_change_that_is_only_staged_are_saved() {
+    for (work, message) in [
+        (
+            "rm notes; mkdir notes; echo edit >notes/a",
+            "Reverted notes/a; see 'git show ",
+        ),
+        (
+            "echo edit >new; git add new; rm new",
+            "Changes to new will be undone",
+        ),
+    ] {
+        let build = format!("--build={work}; false");
+        let ran = Project::new(PLAIN).bisect(&["s/sum", &build]);
+        says(&ran, 2, &[message]);
+    }
+}
+
+#[test]
 fn work_that_a_checkout_would_lose_is_refused() {
     for (work, message) in [
         ("echo edit >notes", "\n  notes"),

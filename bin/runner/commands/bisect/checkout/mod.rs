@@ -44,7 +44,7 @@ pub struct Checkout {
     mover: Mover,
     /// The tracked files whose changes were saved or made by the bisection, by absolute path, with
     /// their modification times at that point. A different time reveals a further change.
-    known_changes: HashMap<PathBuf, SystemTime>,
+    known_changes: HashMap<PathBuf, Option<SystemTime>>,
     /// Copies of the untracked tests and settings, by absolute path.
     untracked: Vec<(PathBuf, FileCopy)>,
     /// Nested test repositories that are not submodules, such as those managed by V8's `gclient
@@ -216,7 +216,7 @@ impl Checkout {
                 continue;
             }
             // The user may have made this change.
-            save_file(&self.repository, file)?;
+            save_path(&self.repository, file)?;
             copy.put(file)?;
         }
         Ok(())
@@ -315,15 +315,16 @@ fn bisection_start(repository: &Repository) -> Result<Option<String>, BisectErro
     }
 }
 
-/// Returns the absolute path and modification time of each changed tracked file. Deleted files are
-/// omitted, since they have nothing to save.
-fn changed_files(repository: &Repository) -> Result<Vec<(PathBuf, SystemTime)>, BisectError> {
+/// Returns the absolute path and modification time of each changed tracked file. A deleted file has
+/// no time, but may still have staged content.
+fn changed_files(
+    repository: &Repository,
+) -> Result<Vec<(PathBuf, Option<SystemTime>)>, BisectError> {
     let mut files = Vec::new();
     for path in repository.changes(false)? {
         let path = repository.top.join(path);
-        if let Ok(time) = path.symlink_metadata().and_then(|found| found.modified()) {
-            files.push((path, time));
-        }
+        let time = path.symlink_metadata().and_then(|found| found.modified());
+        files.push((path, time.ok()));
     }
     Ok(files)
 }
@@ -343,32 +344,40 @@ fn stash(
             format!("{first} and {} more", rest.len())
         }
     };
-    match member.text(["stash", "create"]) {
+    let stashed = member.text(["stash", "create"]);
+    match &stashed {
         Ok(id) if id.is_empty() => {}
         Ok(id) => {
             notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.");
         }
-        // git can't stash some states, such as a file that has become a directory.
-        Err(error) => {
-            notice!("  Cannot stash the changes to {files}: {error}");
-            for file in changed {
-                save_file(repository, file)?;
-            }
+        // git can't stash some states, such as a conflict.
+        Err(error) => notice!("  Cannot stash the changes to {files}: {error}"),
+    }
+    for path in changed {
+        // If a file has become a directory, the stash omits what is inside.
+        let is_dir = path.symlink_metadata().is_ok_and(|found| found.is_dir());
+        if stashed.is_err() || is_dir {
+            save_path(repository, path)?;
         }
     }
     Ok(())
 }
 
-/// Saves a file that is about to be reverted as a git object, and tells the user its id. For a
-/// symbolic link, tells the user its target.
-fn save_file(repository: &Repository, file: &Path) -> Result<(), BisectError> {
-    let name = shown(repository, file).display();
-    if let Ok(target) = file.read_link() {
+/// Saves a file that is about to be reverted, or each file in a directory, as a git object, and
+/// tells the user its id. For a symbolic link, tells the user its target.
+fn save_path(repository: &Repository, path: &Path) -> Result<(), BisectError> {
+    let name = shown(repository, path).display();
+    if let Ok(target) = path.read_link() {
         notice!("  Reverted {name}, which linked to {}.", target.display());
-    } else if file.is_file() {
+    } else if path.is_file() {
         let command = ["hash-object", "-w", "--no-filters", "--"].map(OsStr::new);
-        let id = repository.text(command.into_iter().chain([file.as_os_str()]))?;
+        let id = repository.text(command.into_iter().chain([path.as_os_str()]))?;
         notice!("  Reverted {name}; see 'git show {id}' for the change.");
+    } else if path.is_dir() {
+        for entry in path.read_dir().map_err(BisectError::at("read", path))? {
+            let entry = entry.map_err(BisectError::at("read", path))?;
+            save_path(repository, &entry.path())?;
+        }
     }
     Ok(())
 }
