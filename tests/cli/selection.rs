@@ -75,6 +75,17 @@ fn exclude_takes_the_same_forms_as_tests() {
 }
 
 #[test]
+fn a_name_with_a_variant_takes_nothing_from_a_wider_argument() {
+    let tree = tree();
+    let only = listed(&tree, &["mjsunit/a (stress)"]);
+    assert_eq!(only, "mjsunit/a (stress)");
+    for wider in ["mjsunit", "mjsunit/a*"] {
+        let both = listed(&tree, &[wider, "mjsunit/a (stress)"]);
+        assert_eq!(both, listed(&tree, &[wider]), "{wider}");
+    }
+}
+
+#[test]
 fn an_exclusion_without_effect_is_a_warning_and_an_unknown_name_an_error() {
     let tree = tree();
     says(

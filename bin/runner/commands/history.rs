@@ -123,11 +123,15 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     for configuration in known {
         let mut kept = reader.tests(&configuration, |test| {
             let name = IdParts::new(&test.id);
-            printed_names.allow(name.path, &test.variation)
-                && wanted.matches(name.path, |text| {
-                    matched.insert(text.to_owned());
-                })
-                && views.iter().any(|view| belongs(*view, &test.record))
+            let mut selectors = Vec::new();
+            let is_wanted = wanted.matches(name.path, |text| selectors.push(text.to_owned()));
+            let is_variant_wanted = printed_names.allow(name.path, &test.variation)
+                || printed_names.select_all_variants(&selectors);
+            if !is_wanted || !is_variant_wanted {
+                return false;
+            }
+            matched.extend(selectors);
+            views.iter().any(|view| belongs(*view, &test.record))
         })?;
         let hides_default_variant = !json && kept.iter().all(|test| test.variation == "default");
         if hides_default_variant && descriptions.iter().all(|tree| tree.has_only_custom_suites) {

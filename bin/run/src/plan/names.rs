@@ -15,6 +15,8 @@ pub struct PrintedNames {
     limits: BTreeMap<String, BTreeSet<String>>,
     /// Tests whose real name is also the printed name of another test, which takes precedence.
     shadowed: BTreeSet<String>,
+    /// The [selectors](Self::selectors) that stem only from arguments with a variant.
+    with_variant: BTreeSet<String>,
 }
 
 impl PrintedNames {
@@ -29,9 +31,12 @@ impl PrintedNames {
         }
         // A test that is also specified without a variant runs in all variants.
         limits.retain(|path, _| !tests.contains(path));
+        let mut with_variant = BTreeSet::from_iter(Self::selectors(tests));
+        with_variant.retain(|text| PrintedName::parse(text).is_some() || !tests.contains(text));
         Self {
             limits,
             shadowed: BTreeSet::new(),
+            with_variant,
         }
     }
 
@@ -71,6 +76,13 @@ impl PrintedNames {
                 .is_none_or(|limits| limits.contains(variation))
     }
 
+    /// Whether one of these selectors, such as a directory or a pattern, selects its tests in all
+    /// variants. That lifts the restrictions of other arguments.
+    pub fn select_all_variants(&self, selectors: &[impl AsRef<str>]) -> bool {
+        let has_variant = |text: &str| self.with_variant.contains(text);
+        selectors.iter().any(|text| !has_variant(text.as_ref()))
+    }
+
     /// Like [`Self::allow`], for a test of the tree.
     pub fn allow_id(&self, tree: &Products, id: CaseId) -> bool {
         !self.restricts_variants()
@@ -81,7 +93,7 @@ impl PrintedNames {
 
     /// Whether any test is restricted to a variant.
     pub fn restricts_variants(&self) -> bool {
-        !self.limits.is_empty()
+        !self.limits.is_empty() || !self.shadowed.is_empty()
     }
 
     /// Interprets each name as a printed name where possible: `mjsunit/a (stress)` means the test
@@ -117,6 +129,9 @@ impl PrintedNames {
                 }
             }
         }
+        let mut limits = std::mem::take(&mut self.limits);
+        limits.retain(|path, _| !self.select_all_variants(&tree.selected_by(path)));
+        self.limits = limits;
         without_variant
     }
 }
