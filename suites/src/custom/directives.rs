@@ -55,6 +55,8 @@ pub enum DirectiveError {
 /// # Errors
 /// An invalid directive, with its line.
 pub fn read(source: &[u8], comment: &str) -> Result<CustomDirectives, DirectiveError> {
+    // Some editors start a file with a byte order mark.
+    let source = source.strip_prefix("\u{feff}".as_bytes()).unwrap_or(source);
     let mut found = CustomDirectives::default();
     for (number, line) in (1..).zip(source.split(|byte| *byte == b'\n')) {
         let line = with_bytes_shown(line);
@@ -112,6 +114,12 @@ mod tests {
             found.env.into_iter().collect::<Vec<_>>(),
             [("A".into(), "1".into()), ("B".into(), String::new())]
         );
+        assert_eq!(found.exit_code, Some(3));
+    }
+
+    #[test]
+    fn a_byte_order_mark_does_not_hide_the_first_line() {
+        let found = read("\u{feff}// Exit-Code: 3".as_bytes(), "//").unwrap();
         assert_eq!(found.exit_code, Some(3));
     }
 

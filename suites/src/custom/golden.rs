@@ -93,7 +93,7 @@ impl Expansion {
             match piece {
                 Piece::Text(text) => expected.push_str(text),
                 Piece::Group(index) => {
-                    expected.extend(found.get(*index).map(|group| group.as_str()))
+                    expected.extend(found.get(*index).map(|group| group.as_str()));
                 }
                 Piece::LineNumber => expected.push_str(&line_number.to_string()),
             }
