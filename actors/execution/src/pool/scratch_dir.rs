@@ -77,9 +77,9 @@ struct SharedFiles {
     size: usize,
 }
 
-/// A file that is repeatedly overwritten, and its length in bytes.
+/// A file that is repeatedly overwritten.
 #[derive(Debug, Default)]
-struct ReusedFile(Option<(File, u64)>);
+struct ReusedFile(Option<File>);
 
 impl ScratchDir {
     /// Creates the scratch directory for `slot`, inside the pool's directory `scratch`. Nothing is
@@ -248,21 +248,20 @@ impl ReusedFile {
     ) -> io::Result<()> {
         let length = bytes.len() as u64;
         // A test may have removed or replaced the file, so only reuse the handle if it still refers
-        // to `path`.
-        let same = |file: &File| {
-            let (Ok(opened), Ok(at_path)) = (file.metadata(), fs::symlink_metadata(path)) else {
-                return false;
-            };
-            is_same_file(&opened, &at_path)
+        // to `path`. It may also have appended to it.
+        let current_length = |file: &File| {
+            let opened = file.metadata().ok()?;
+            let at_path = fs::symlink_metadata(path).ok()?;
+            is_same_file(&opened, &at_path).then_some(opened.len())
         };
-        match &mut self.0 {
-            Some((file, old_length)) if same(file) => {
+        let old_length = self.0.as_ref().and_then(current_length);
+        match (&mut self.0, old_length) {
+            (Some(file), Some(old_length)) => {
                 file.rewind()?;
                 file.write_all(bytes)?;
-                if length < *old_length {
+                if length < old_length {
                     file.set_len(length)?;
                 }
-                *old_length = length;
             }
             _ => {
                 make()?;
@@ -272,7 +271,7 @@ impl ReusedFile {
                 // On Windows, some programs cannot read a file that is open for writing, so don't
                 // keep it open there.
                 if System::HOST != System::Windows {
-                    self.0 = Some((file, length));
+                    self.0 = Some(file);
                 }
             }
         }
@@ -322,6 +321,11 @@ mod tests {
         };
         assert_eq!(content("long text").unwrap(), "long text");
         assert_eq!(content("short").unwrap(), "short");
+        let generated = fs::read_dir(dir.path().join("run/compiled-3")).unwrap();
+        for entry in generated {
+            fs::write(entry.unwrap().path(), "a test has made it longer").unwrap();
+        }
+        assert_eq!(content("longer").unwrap(), "longer");
         fs::remove_dir_all(dir.path().join("run")).unwrap();
         assert_eq!(
             content("a test has removed it").unwrap(),
