@@ -197,7 +197,8 @@ impl SchedulerCore {
         }) = self.close_confirmation(index)
         {
             self.trust.of(&peer).verdicts.push((index, class));
-            if !ballot.results.is_empty() {
+            let differs = |result: &Attempt| Class::of(result) != class;
+            if ballot.results.iter().any(differs) {
                 self.overrule(&peer, effects);
             }
         }

@@ -280,9 +280,11 @@ impl SchedulerCore {
                 self.confirmations.awaiting.push(index);
                 return;
             }
-            // An audit that one peer has reproduced needs a second peer, not another round.
-            let is_reproduced = confirmation.ballot.common_class() == Some(confirmation.class);
-            if is_reproduced || confirmation.rounds >= confirmation.max_rounds {
+            // If one peer has reproduced the verdict of a discredited one, it takes a second peer to
+            // settle the audit, not another round.
+            let needs_second_peer = self.trust.is_discredited(&confirmation.peer)
+                && confirmation.ballot.common_class() == Some(confirmation.class);
+            if needs_second_peer || confirmation.rounds >= confirmation.max_rounds {
                 self.confirmations.undecided.push(index);
                 // Stop counting it against the peer, which would otherwise stay throttled and
                 // receive no tests, so that the run would never become idle.

@@ -352,6 +352,23 @@ fn a_failure_that_one_peer_seconded_is_audited_again_if_either_peer_is_discredit
 }
 
 #[test]
+fn an_audit_that_agrees_is_not_held_against_the_peer_when_the_second_auditor_leaves() {
+    let mut run = Run::new();
+    let eve = ExecutorId(9);
+    run.join(HERE, 0);
+    run.join(BOB, 3);
+    run.find(plain(0..3));
+    finish_all(&mut run, &[(BOB, Outcome::Fail)]);
+    run.join(ADA, 3);
+    run.join_at(Place::Peer("eve".into()), eve, 1);
+    finish_all(&mut run, &[(ADA, Outcome::Fail)]);
+    run.lose(eve);
+    run.handle(Input::AllFound);
+    finish_all(&mut run, &[(ADA, Outcome::Fail)]);
+    assert!(run.all.ends_run() && !is_invalid(&run));
+}
+
+#[test]
 fn a_peer_confirms_failures_while_this_machine_is_behind_but_is_no_witness_for_them() {
     let mut run = Run::new();
     run.join(BOB, 1);
