@@ -85,6 +85,8 @@
   }
 
   function skip(reason) {
+    // The test runs on until the runtime exits, and may well reject because of what was skipped.
+    record("ignore-stderr");
     finish("skip\t" + quoted(reason, 1000));
   }
 

@@ -139,6 +139,9 @@ fn a_runtime_without_read_and_exit_skips_what_fetches() {
     let fetching = "promise_test(async () => (await fetch('a.json')).json(), 'json');";
     tree.file("wpt/url/b.any.js", fetching);
     says(&tree.subcommand(&[]), 0, &["1 passed, 1 skipped"]);
+    let rejecting = "fetch('a.json'); printErr('Unhandled rejection: no response');";
+    tree.file("wpt/url/b.any.js", rejecting);
+    says(&tree.subcommand(&[]), 0, &["1 passed, 1 skipped"]);
     says(
         &tree.subcommand(&["host", "check"]),
         0,

@@ -12,7 +12,7 @@
 //! | `status INDEX STATUS MESSAGE LINE` | the subtest with this index has started (TIMEOUT so far) or ended; line 0 is unknown |
 //! | `error MESSAGE` | an uncaught error that the file does not allow |
 //! | `check-stderr` | the runtime reports a rejected promise only on standard error, if at all |
-//! | `ignore-stderr` | the file allows uncaught errors, which cancels `check-stderr` |
+//! | `ignore-stderr` | the file allows uncaught errors or is skipped, which cancels `check-stderr` |
 //! | `harness STATUS MESSAGE`, `skip REASON` | the last record |
 
 use std::collections::{HashMap, HashSet};
