@@ -263,20 +263,25 @@ fn changes_that_git_cannot_stash_are_saved_one_by_one() {
 }
 
 #[test]
-fn a_directory_in_place_of_a_file_and_a_change_that_is_only_staged_are_saved() {
+fn changes_of_file_type_and_changes_that_are_only_staged_are_saved() {
     for (work, message) in [
         (
             "rm notes; mkdir notes; echo edit >notes/a",
             "Reverted notes/a; see 'git show ",
         ),
+        ("rm -r dir; echo edit >dir", "Reverted dir; see 'git show "),
         (
             "echo edit >new; git add new; rm new",
             "Changes to new will be undone",
         ),
+        (
+            "echo edit >new; git add new; rm new; : >later; git add -N later",
+            "for the staged version of new",
+        ),
     ] {
         let build = format!("--build={work}; false");
-        let ran = Project::new(PLAIN).bisect(&["s/sum", &build]);
-        says(&ran, 2, &[message]);
+        let project = Project::new(&format!("{PLAIN}; put dir/file 1; commit c5"));
+        says(&project.bisect(&["s/sum", &build]), 2, &[message]);
     }
 }
 

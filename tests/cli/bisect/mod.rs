@@ -65,7 +65,7 @@ fn an_edit_of_the_pinned_test_during_a_step_is_saved() {
     let ran = bisect(&tree, BUILD, &["--good=main~8"]);
     let printed = ran.stderr();
     let mut commands = printed.split('\'');
-    let stash = commands.find_map(|part| part.strip_prefix("git stash apply "));
+    let stash = commands.find_map(|part| part.strip_prefix("git stash apply --index "));
     let saved = format!("{}:test/mjsunit/young.js", stash.expect(&printed));
     assert!(tree.git(&["show", &saved]).contains("\n# mine"));
 }

@@ -10,7 +10,7 @@ mod mover;
 mod shelf;
 mod substitute;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -19,7 +19,7 @@ use self::copies::FileCopy;
 use self::mover::{MissingSubmodule, Mover};
 use self::shelf::{Occupant, Shelf};
 use super::error::BisectError;
-use super::git::Repository;
+use super::git::{Entry, Repository};
 use super::pinned::Pinned;
 
 /// The files in a git directory that indicate an operation in progress, which a checkout would
@@ -344,23 +344,44 @@ fn stash(
             format!("{first} and {} more", rest.len())
         }
     };
-    let stashed = member.text(["stash", "create"]);
-    match &stashed {
+    // A stash omits a directory that has replaced a file, and a file that has replaced a directory.
+    let mut unsaved = BTreeSet::new();
+    for path in changed {
+        let parents = path.ancestors().skip(1);
+        let inner_parents = parents.take_while(|parent| *parent != member.top);
+        unsaved.extend(inner_parents.filter(|parent| !is_real_dir(parent)));
+        if is_real_dir(path) {
+            unsaved.insert(path);
+        }
+    }
+    match member.text(["stash", "create"]) {
         Ok(id) if id.is_empty() => {}
         Ok(id) => {
-            notice!("  Changes to {files} will be undone; 'git stash apply {id}' restores them.");
+            let command = format!("git stash apply --index {id}");
+            notice!("  Changes to {files} will be undone; '{command}' restores them.");
         }
         // git can't stash some states, such as a conflict.
-        Err(error) => notice!("  Cannot stash the changes to {files}: {error}"),
-    }
-    for path in changed {
-        // If a file has become a directory, the stash omits what is inside.
-        let is_dir = path.symlink_metadata().is_ok_and(|found| found.is_dir());
-        if stashed.is_err() || is_dir {
-            save_path(repository, path)?;
+        Err(error) => {
+            notice!("  Cannot stash the changes to {files}: {error}");
+            for (path, Entry { id, .. }) in member.index()?.0 {
+                let path = member.top.join(path);
+                if changed.contains(&path) {
+                    let name = shown(repository, &path).display();
+                    notice!("  See 'git show {id}' for the staged version of {name}.");
+                }
+            }
+            unsaved.extend(changed.iter().map(PathBuf::as_path));
         }
     }
+    for path in unsaved {
+        save_path(repository, path)?;
+    }
     Ok(())
+}
+
+/// Whether a path is a directory, rather than a link to one.
+fn is_real_dir(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|found| found.is_dir())
 }
 
 /// Saves a file that is about to be reverted, or each file in a directory, as a git object, and
