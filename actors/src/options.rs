@@ -52,7 +52,7 @@ pub struct RunOptions {
     /// Whether a flaky test makes the run fail.
     pub flaky_fails: bool,
     /// Whether the run fails if `total_timeout` cuts tests off.
-    pub timeout_fails: bool,
+    pub total_timeout_fails: bool,
     /// The parts of the selection that the run omits.
     pub omissions: Vec<Omission>,
     /// The timeout for the whole run. Tests that are still running when it expires have no verdict.
@@ -98,7 +98,7 @@ impl RunOptions {
             confirm_results: ConfirmResults::default(),
             reruns: Reruns::default(),
             flaky_fails: false,
-            timeout_fails: false,
+            total_timeout_fails: false,
             omissions: Vec::new(),
             total_timeout: None,
             unsorted: false,

@@ -150,7 +150,7 @@ fn the_header_comes_first_and_then_what_is_known_of_unusable_peers() {
     let Some(EventKind::RunFinished(end)) = incoming.last() else {
         panic!("{incoming:?}")
     };
-    assert_eq!(end.peers["bob"].out.as_deref(), Some("it is gone"));
+    assert_eq!(end.peers["bob"].why_unused.as_deref(), Some("it is gone"));
 }
 
 #[test]

@@ -150,7 +150,7 @@ pub struct LineRules {
     /// Whether output lines starting with `WARNING: linker:` are ignored (not before V8 9).
     pub skip_linker_warnings: bool,
     /// Whether output lines starting with `###` are ignored (not before V8 6).
-    pub skip_hashes: bool,
+    pub skip_triple_hash_lines: bool,
     /// Whether blank output passes if the exit code is 0 (webkit, V8 10.4).
     pub blank_passes: bool,
     /// Whether the warnings about all unknown flags are ignored, not only about
@@ -182,8 +182,8 @@ pub struct Checks {
     pub exit: ExitRule,
     /// Which exit statuses are crashes.
     pub crashes: CrashRule,
-    /// Whether an outcome other than PASS is expected. An exit code that may be a wrapper script
-    /// reporting a signal is then treated as a crash, which the known failure would otherwise hide.
+    /// Whether the test is expected not to pass. If so, an exit code that may be a wrapper script's
+    /// report of a signal counts as a crash. Otherwise, it would be accepted as the known failure.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_known_failure: bool,
     /// The comparison with the expected file, if there is one.
@@ -224,8 +224,8 @@ pub struct Checks {
 pub struct Tap {
     /// What is expected of the subtests.
     pub expected: SubtestExpectation,
-    /// The root with a separator at its end. It is removed from names, so that they are the same in
-    /// every checkout.
+    /// The checkout's path, with a trailing separator. It is removed from subtest names, so that
+    /// they are the same in every checkout.
     pub root: String,
 }
 
@@ -529,7 +529,7 @@ pub struct NodeJudge {
 /// The comparison of standard output, followed by standard error, with a `.out` file.
 ///
 /// In its lines `*` matches any text, `%(basename)s` is the name of the test's file and `%%` a `%`.
-/// It has no comments.
+/// Unlike in V8's templates, a line that starts with `#` is not a comment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeTemplate {
     /// The value of `%(basename)s`.

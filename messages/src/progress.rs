@@ -130,7 +130,7 @@ impl Progress {
         let peers = self
             .peers
             .values()
-            .filter(|peer| peer.sent.is_some() && peer.out.is_none())
+            .filter(|peer| peer.sent.is_some() && peer.why_unused.is_none())
             .count();
         RunStatus {
             at: now.at,
@@ -267,7 +267,7 @@ impl Progress {
                 // Do not create an entry for a peer that was never invited.
                 share.and_modify(|share| {
                     if share.sent.is_none() {
-                        share.out = Some(reason.clone());
+                        share.why_unused = Some(reason.clone());
                     }
                 });
             }
@@ -276,9 +276,9 @@ impl Progress {
                 let share = share.or_default();
                 // The peer may be rejoining after it dropped out.
                 share.sent = Some(share.sent.unwrap_or_default() + *sent);
-                share.out = None;
+                share.why_unused = None;
             }
-            PeerRole::Out { reason } => share.or_default().out = Some(reason.clone()),
+            PeerRole::Out { reason } => share.or_default().why_unused = Some(reason.clone()),
         }
     }
 }

@@ -118,8 +118,8 @@ pub enum StopReason {
     WrongResults,
     /// `--rerun-failed` found no failed tests. This is not an error.
     NothingToRerun,
-    /// Time ran out in a run that only repeats one in which every test passed. This is not an
-    /// error.
+    /// The total timeout expired while repeating a run in which every test had passed. This is not
+    /// an error.
     NoTimeLeft,
     /// An error occurred before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
     CouldNotStart {
@@ -300,7 +300,7 @@ pub struct Summary {
     pub elapsed: Duration,
     /// Whether the run fails if `--total-timeout-sec` prevents tests from finishing. V8's upstream
     /// runner ignores those tests.
-    pub timeout_fails: bool,
+    pub total_timeout_fails: bool,
 }
 
 impl Summary {
@@ -398,7 +398,7 @@ impl RunEnd {
             listing_complete: stats.listing_complete,
             stopped: Some(StopReason::Broken),
             elapsed,
-            timeout_fails: false,
+            total_timeout_fails: false,
         };
         Self {
             cause: Some(cause),
@@ -416,7 +416,7 @@ impl RunEnd {
             listing_complete: stopped == StopReason::NothingToRerun,
             stopped: Some(stopped),
             elapsed,
-            timeout_fails: false,
+            total_timeout_fails: false,
         };
         Self {
             cause,
@@ -453,7 +453,7 @@ pub struct InfraError {
 pub struct FlakyTest {
     /// The test's name.
     pub name: TestName,
-    /// The outcome and the place of each attempt that counts, in order.
+    /// The outcome and the place of each attempt, in order.
     pub attempts: Vec<(Outcome, Place)>,
 }
 
@@ -467,7 +467,7 @@ pub struct PeerShare {
     /// Size of the packs that it was sent before it joined, in bytes; `None` if it never joined.
     pub sent: Option<u64>,
     /// Why the peer ran no tests, or stopped running them. Worded to follow "NAME was not used: ".
-    pub out: Option<String>,
+    pub why_unused: Option<String>,
 }
 
 /// The exit code of `runner` or `peerd`. The numbers match V8's runner. When two codes apply, the
@@ -571,7 +571,7 @@ pub struct Conclusion {
     /// The exit code of the process.
     ///
     /// An incomplete run only exits with code 0 if the total timeout stopped it and
-    /// [`Summary::timeout_fails`] is not set.
+    /// [`Summary::total_timeout_fails`] is not set.
     pub exit_code: ExitCode,
     /// Descriptions of the test failures: `2 tests failed`.
     pub failures: Vec<String>,
@@ -706,7 +706,7 @@ fn exit_code(summary: &Summary, has_failures: bool) -> ExitCode {
         ) => ExitCode::Broken,
         _ if summary.counts.infra_errors > 0 => ExitCode::Broken,
         _ if has_failures => ExitCode::Failed,
-        Some(StopReason::TotalTimeout) if summary.timeout_fails && summary.is_partial() => {
+        Some(StopReason::TotalTimeout) if summary.total_timeout_fails && summary.is_partial() => {
             ExitCode::Failed
         }
         Some(StopReason::NothingToRerun | StopReason::NoTimeLeft) => ExitCode::Success,
@@ -736,7 +736,7 @@ mod tests {
             listing_complete: true,
             stopped,
             elapsed: Duration::ZERO,
-            timeout_fails: true,
+            total_timeout_fails: true,
         }
     }
 
@@ -775,7 +775,7 @@ mod tests {
         assert_eq!(ended(cut_off), (RunOutcome::Incomplete, 1));
         assert_eq!(
             ended(Summary {
-                timeout_fails: false,
+                total_timeout_fails: false,
                 ..cut_off
             }),
             (RunOutcome::Incomplete, 0),
@@ -827,11 +827,11 @@ mod tests {
         #[test]
         fn only_a_run_without_any_reason_against_it_passes(
             (expected, unexpected, flaky, not_run) in (0..3_u64, 0..3_u64, 0..2_u64, 0..2_u64),
-            (flaky_fails, timeout_fails) in any::<(bool, bool)>(),
+            (flaky_fails, total_timeout_fails) in any::<(bool, bool)>(),
             stopped in any_stop(),
             omitted in proptest::collection::vec(1..6_u8, 0..2),
         ) {
-            let mut summary = Summary { timeout_fails, ..summary(expected, unexpected, stopped) };
+            let mut summary = Summary { total_timeout_fails, ..summary(expected, unexpected, stopped) };
             summary.counts.flaky = flaky.min(expected);
             summary.counts.flaky_failures = if flaky_fails { summary.counts.flaky } else { 0 };
             summary.not_run = if stopped.is_some() { not_run } else { 0 };
@@ -840,7 +840,7 @@ mod tests {
 
             let has_reasons = !conclusion.failures.is_empty() || !conclusion.gaps.is_empty();
             prop_assert_eq!(conclusion.is_passed(), !has_reasons);
-            if stopped != Some(StopReason::TotalTimeout) || timeout_fails {
+            if stopped != Some(StopReason::TotalTimeout) || total_timeout_fails {
                 prop_assert_eq!(conclusion.is_passed(), conclusion.exit_code == 0);
             }
         }

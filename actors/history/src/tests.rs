@@ -88,7 +88,7 @@ fn run(path: &Path, noted: &[NewVerdict]) -> Vec<String> {
         listing_complete: true,
         stopped: None,
         elapsed: Duration::ZERO,
-        timeout_fails: false,
+        total_timeout_fails: false,
     };
     let end = flotilla_messages::RunEnd::new(summary);
     recorder.event(&event(flotilla_messages::EventKind::RunFinished(Box::new(

@@ -149,7 +149,7 @@ fn start_thread<T: Send + 'static>(
     Ok(sender)
 }
 
-/// A run's job process, shared between the pool's actor and the run's terminal.
+/// A run's job process, shared between the pool's actor and the handle that pauses or ends it.
 #[derive(Clone)]
 struct RunningJob {
     process: Rc<JobProcess>,

@@ -466,7 +466,7 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::ZERO,
-            timeout_fails: false,
+            total_timeout_fails: false,
         };
         reporters.event(&event_of(EventKind::RunFinished(Box::new(RunEnd::new(
             summary,

@@ -69,7 +69,7 @@ pub enum StopRequest {
     /// The reader of our output has gone away. Handled like SIGINT, except that a subsequent signal
     /// still counts as the first request, because Ctrl-C often kills the reader too.
     ReaderLeft,
-    /// The run's total timeout has expired. Stops the tests like SIGTERM; `timeout_fails` decides
+    /// The run's total timeout has expired. Stops the tests like SIGTERM; `total_timeout_fails` decides
     /// whether the run fails.
     TotalTimeout,
 }

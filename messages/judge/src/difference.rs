@@ -405,7 +405,7 @@ mod tests {
             comments: true,
             exit_code_counts: true,
             skip_linker_warnings: true,
-            skip_hashes: true,
+            skip_triple_hash_lines: true,
             skip_unknown_flags: false,
             every_block: false,
             blank_passes: false,

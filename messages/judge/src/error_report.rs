@@ -206,7 +206,7 @@ pub(super) fn custom_patterns(case: &TestCase) -> Vec<Regex> {
 }
 
 /// Returns the line numbers of `file` that `text` mentions, in order of appearance.
-pub(super) fn lines_of_file(file: &str, text: &[u8]) -> Vec<usize> {
+pub(super) fn mentioned_line_numbers(file: &str, text: &[u8]) -> Vec<usize> {
     // mjsunit's stack traces use the form `a.js 12:1`.
     static LINE: LazyLock<Regex> =
         LazyLock::new(|| constant_pattern(r"\A(?::([0-9]+)| ([0-9]+):)"));

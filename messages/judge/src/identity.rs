@@ -343,7 +343,7 @@ impl Reader<'_> {
         };
         // Search by file name, because some engines omit the directory.
         let name = file.rsplit('/').next().unwrap_or(file);
-        let mut lines = error_report::lines_of_file(name, text);
+        let mut lines = error_report::mentioned_line_numbers(name, text);
         // Collapse repeated frames, because recursion depth varies between builds.
         lines.dedup();
         // The assertions may be in helper files next to the test. If no frame is known to be in the

@@ -117,7 +117,7 @@ fn is_separator(line: &[u8]) -> bool {
 fn is_ignored(line: &[u8], rules: LineRules) -> bool {
     line.is_empty()
         || is_from_valgrind_or_android(line)
-        || rules.skip_hashes && line.starts_with(b"###")
+        || rules.skip_triple_hash_lines && line.starts_with(b"###")
         || rules.skip_linker_warnings && line.starts_with(b"WARNING: linker:")
         || rules.skip_unknown_flags && line.starts_with(b"Warning: unknown flag")
         || line == b"Warning: unknown flag --enable-slow-asserts."
@@ -132,7 +132,7 @@ mod tests {
     const RULES: LineRules = LineRules {
         comments: true,
         skip_linker_warnings: true,
-        skip_hashes: true,
+        skip_triple_hash_lines: true,
         skip_unknown_flags: false,
         every_block: false,
         exit_code_counts: true,

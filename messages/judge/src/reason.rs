@@ -144,8 +144,8 @@ impl FailedAttempt<'_> {
         if let Some(quoted) = quoted {
             return ending.filter(|ending| ending.comes_after(quoted));
         }
-        // A non-fatal assertion cannot explain a signal, except for the abort that is used to make
-        // it fatal.
+        // A non-fatal assertion cannot explain a crash. An abort doesn't count as a crash here, since
+        // that is how such assertions are made fatal.
         if ending.is_some() || self.output.crashed() {
             return ending;
         }
@@ -278,7 +278,11 @@ pub fn test_file_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
         error_report::constant_pattern(r"Error: .*|\(eval at .*|at anonymous \(.*")
     });
     let file = case.source_file()?;
-    let first = |text: &[u8]| error_report::lines_of_file(file, text).first().copied();
+    let first = |text: &[u8]| {
+        error_report::mentioned_line_numbers(file, text)
+            .first()
+            .copied()
+    };
     let line = first(&MISLEADING.replace_all(text, &b""[..])).or_else(|| first(text))?;
     Some(SourceLine {
         file: file.to_owned(),

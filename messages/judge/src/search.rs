@@ -273,8 +273,7 @@ impl Search {
     }
 }
 
-/// A fallback for the automaton, which only supports word boundaries (`\b`) between ASCII
-/// characters.
+/// The fallback for word boundaries (`\b`) in non-ASCII input, which the automaton cannot handle.
 ///
 /// Searches overlapping windows of the input, so it finds any match that is no longer than
 /// [`BYTES_BEFORE_MATCH`].

@@ -84,7 +84,7 @@ impl Trash {
         Self { directory, next: 0 }
     }
 
-    /// Removes an entry of any kind from a directory.
+    /// Unlinks a file, or moves a directory into the trash, to be deleted later.
     pub fn take(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
         match fs::unlinkat(from, name, AtFlags::empty()) {
             // The errors that Linux and POSIX, respectively, return for a directory.

@@ -50,7 +50,7 @@ impl UpstreamTest {
     }
 
     /// Whether the runner reported this fact as true.
-    pub fn has(&self, fact: &str) -> bool {
+    pub fn is_true(&self, fact: &str) -> bool {
         self.boolean(fact) == Some(true)
     }
 
@@ -69,9 +69,9 @@ impl UpstreamTest {
         for word in expected.into_iter().flatten().filter_map(Value::as_str) {
             outcomes |= Outcomes::from_name(word).unwrap_or_default();
         }
-        outcomes.set(Outcomes::SLOW, self.has("mark SLOW"));
-        outcomes.set(Outcomes::HEAVY, self.has("mark HEAVY"));
-        outcomes.set(Outcomes::FLAKY, self.has("mark FLAKY"));
+        outcomes.set(Outcomes::SLOW, self.is_true("mark SLOW"));
+        outcomes.set(Outcomes::HEAVY, self.is_true("mark HEAVY"));
+        outcomes.set(Outcomes::FLAKY, self.is_true("mark FLAKY"));
         outcomes
     }
 

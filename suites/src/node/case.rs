@@ -341,7 +341,7 @@ fn binary_index(suite: &NodeSuite, upstream: &UpstreamTest) -> Option<usize> {
 pub fn supports_upstream(suite: &NodeSuite, upstream: &UpstreamTest) -> bool {
     let has_known_judge =
         upstream.judge.as_deref() == Some("exit code") || upstream.text("expected file").is_some();
-    let has_known_input = upstream.has("terminal") || !upstream.has("input");
+    let has_known_input = upstream.is_true("terminal") || !upstream.is_true("input");
     has_known_judge && has_known_input && binary_index(suite, upstream).is_some()
 }
 
@@ -387,13 +387,13 @@ pub fn case_from_upstream(
     .concat();
     let args = words.iter().map(|word| portable_arg(word, root)).collect();
 
-    let terminal = upstream.has("terminal");
+    let terminal = upstream.is_true("terminal");
     let template = (upstream.judge.as_deref() != Some("exit code")).then(|| NodeTemplate {
         basename: file.file_name().unwrap_or_default().display().to_string(),
         terminal,
     });
     let input = upstream
-        .has("input")
+        .is_true("input")
         .then(|| Arg::below(root, &file.with_extension("in")));
     let process = ProcessSetup {
         streams: if terminal {
@@ -403,7 +403,7 @@ pub fn case_from_upstream(
         },
         input,
         address_space: upstream.facts.get("address space").and_then(Value::as_u64),
-        no_core: upstream.has("core dumps disabled"),
+        no_core: upstream.is_true("core dumps disabled"),
         ..plain_process(suite)
     };
     let mut case = plain_case(
@@ -411,12 +411,12 @@ pub fn case_from_upstream(
         context,
         args,
         1.0,
-        upstream.has("inverted outcome"),
+        upstream.is_true("inverted outcome"),
         template,
     )?;
     case.prefix.extend_from_slice(&upstream.argv[..binary]);
     case.env.clone_from(&runtime.env);
-    case.serial = upstream.has("serial execution");
+    case.serial = upstream.is_true("serial execution");
     case.process = Some(Box::new(process));
     Ok(upstream.applied_to(case, root))
 }

@@ -154,7 +154,7 @@ fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
     for suite in tree::suites(run.root(), test_root) {
         let dir = test_root.join(&suite);
         let config = testcfg(&run.root().at(&dir)).unwrap_or_else(|_| Testcfg::guess(&suite));
-        if tree::is_suite(&dir) {
+        if tree::has_testcfg(&dir) {
             paths.push(dir.join(config.section + ".status"));
         }
     }

@@ -24,4 +24,4 @@ mod upstream_listing;
 
 pub use runtime::Runtime;
 pub use status::NodeStatus;
-pub use tree::{NodeTree, is_root, is_suite};
+pub use tree::{NodeTree, has_testcfg, is_root};

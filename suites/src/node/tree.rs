@@ -63,7 +63,7 @@ impl NodeTree {
     /// Whether a suite's tests must be listed by the upstream runner.
     fn is_listed_upstream(&self, suite: &str) -> bool {
         let is_exact = || testcfg(&self.test_root().at(suite)).is_ok_and(|config| config.is_exact);
-        is_suite(&self.run.test_root.join(suite))
+        has_testcfg(&self.run.test_root.join(suite))
             && (self.unknown_runner.is_some()
                 || self.run.root().join(RUNNER).is_file() && !is_exact())
     }
@@ -184,7 +184,7 @@ impl Loader for NodeTree {
     }
 
     fn recognizes(&self, dir: &Path, _: &str) -> bool {
-        is_suite(dir)
+        has_testcfg(dir)
     }
 
     fn pattern(
@@ -298,7 +298,7 @@ fn query_default_suites(run: &mut RunFacts) {
     };
     let inferred = run.group(DEFAULT).unwrap_or_default();
     all.retain(|suite| {
-        let is_upstream_suite = is_suite(&run.test_root.join(suite));
+        let is_upstream_suite = has_testcfg(&run.test_root.join(suite));
         if is_upstream_suite {
             upstream_defaults.contains(suite)
         } else {
@@ -405,6 +405,6 @@ pub fn suites(root: &ReadRoot, test_root: &Path) -> Vec<String> {
 }
 
 /// Whether a directory contains a `testcfg.py`.
-pub fn is_suite(dir: &Path) -> bool {
+pub fn has_testcfg(dir: &Path) -> bool {
     dir.join(TESTCFG).symlink_metadata().is_ok()
 }

@@ -261,7 +261,7 @@ impl<'a> Instance<'a> {
             slow: self.test.tree.is_slow(self.outcomes),
             heavy: self.outcomes.has(Outcomes::HEAVY),
             serial: match self.upstream {
-                Some(upstream) => upstream.has("serial execution"),
+                Some(upstream) => upstream.is_true("serial execution"),
                 None => self.test.suite.info.is_serial,
             },
             group: self.settings().test_group(),

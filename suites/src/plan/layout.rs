@@ -207,7 +207,7 @@ fn is_v8_suite(dir: &Path, name: &str) -> bool {
 }
 
 fn is_suite(dir: &Path, name: &str) -> bool {
-    custom::is_suite(dir, name) || node::is_suite(dir) || is_v8_suite(dir, name)
+    custom::is_suite(dir, name) || node::has_testcfg(dir) || is_v8_suite(dir, name)
 }
 
 /// Returns the suite that an existing file belongs to, in any tree. Does not run any program.

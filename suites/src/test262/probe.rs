@@ -1,4 +1,4 @@
-//! Works out how to run test262 on a shell that has no host, and generates a host file for it.
+//! Works out how to run test262 on a shell that has no host file, and generates one.
 //!
 //! The probe first runs one feature detection script, which may identify a shell with a shipped
 //! host. Otherwise it drafts hosts and keeps what passes the [checks](super::checks). The checks
@@ -140,8 +140,8 @@ struct Draft {
     error: String,
     /// Whether the shell aborts after an uncaught error.
     aborts: bool,
-    /// The value of `error-type`, if there is one with which the pattern can verify the type of a
-    /// runtime error.
+    /// The `error-type` setting that lets the pattern verify the type of a runtime error, or `None`
+    /// if no setting does.
     error_type: Option<&'static str>,
     /// Whether the pattern recognises syntax errors.
     names_syntax_errors: bool,
@@ -258,7 +258,7 @@ pub struct ShellProbe {
     shell: String,
     /// The start of the command, before the host's arguments.
     command: Vec<OsString>,
-    listings: Listings,
+    command_runner: Listings,
     /// A stand-in for a checkout.
     dir: TempDir,
     /// Files are written to `dir` through this root, because a confined shell may leave links
@@ -372,7 +372,7 @@ impl ShellProbe {
         Ok(Self {
             shell,
             command,
-            listings: run.options.listings.clone(),
+            command_runner: run.options.listings.clone(),
             dir,
             files,
             outputs: RefCell::default(),
@@ -660,8 +660,8 @@ impl ShellProbe {
         let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code).into_bytes();
         self.write(&file, &text)?;
         let matter = Frontmatter::read(&text).unwrap_or_default();
-        // The checks for fake errors mention errors, but none of them copies an error tag, so they
-        // can run with one.
+        // Some checks throw objects that only look like errors, so their source would be flagged as
+        // able to bypass the error tag. None of them does.
         let source = TestSource {
             bypasses_tag: false,
             ..TestSource::new(host, name, file, matter, &text)
@@ -703,7 +703,7 @@ impl ShellProbe {
     }
 
     fn timeout(&self) -> Duration {
-        self.listings.limit(Instant::now()).0.min(MAX_TIME)
+        self.command_runner.limit(Instant::now()).0.min(MAX_TIME)
     }
 
     /// Returns the shell's command with these host arguments.
@@ -739,7 +739,7 @@ impl ShellProbe {
         let harness = files.harness.unwrap_or_default();
         self.write(harness_path(COMPILED.as_ref()), &harness)?;
         let output = Output::from(
-            self.listings
+            self.command_runner
                 .run(&command)
                 .map_err(|error| self.error(error))?,
         );

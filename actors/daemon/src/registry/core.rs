@@ -115,7 +115,7 @@ pub enum Input {
     /// If this peer is [spare](PeerRecord::is_spare), dial it now to find out whether and where it
     /// is reachable.
     Needed(Fingerprint),
-    /// The answer to [`Effect::FindUnconfirmed`].
+    /// The answer to [`Effect::FindUnconfirmed`]: each such peer, after the length of its trust chain.
     Unconfirmed(Vec<(u32, Fingerprint)>),
 }
 

@@ -163,7 +163,7 @@ enum SessionState {
 struct OutstandingLease {
     arrived: Instant,
     /// The time from the lease's arrival to the start of its process; `None` before the start.
-    queued: Option<Duration>,
+    started_after: Option<Duration>,
     keep_output: bool,
     /// Whether the client withdrew it while the pool had it.
     withdrawn: bool,
@@ -510,7 +510,8 @@ impl Session {
         self.share.slots
     }
 
-    /// Sends the credit if it has changed. Small changes from `before` are ignored.
+    /// Recomputes the credit, and sends it if it has changed. A value close to `before` is replaced
+    /// by `before`; pass 0 to disable that.
     fn send_credit(&mut self, before: u32, effects: &mut Vec<Effect>) {
         let credit = if self.draining {
             0
@@ -551,7 +552,7 @@ impl Session {
             let is_capped = self.timeouts.cap(&mut lease.case);
             let out = OutstandingLease {
                 arrived: now,
-                queued: None,
+                started_after: None,
                 keep_output: lease.keep_output,
                 withdrawn: false,
                 is_capped,
@@ -579,7 +580,7 @@ impl Session {
     }
 
     fn withdraw(&mut self, now: Instant, leases: &[u64], effects: &mut Vec<Effect>) {
-        let mut begun = Vec::new();
+        let mut in_pool = Vec::new();
         for &number in leases {
             // A lease that is no longer outstanding has finished in the meantime.
             let Some(out) = self.out.get_mut(&number) else {
@@ -591,11 +592,11 @@ impl Session {
             if self.queue.len() < before {
                 self.complete_lease(now, number, RemoteEnding::Withdrawn, effects);
             } else {
-                begun.push(number);
+                in_pool.push(number);
             }
         }
-        if !begun.is_empty() {
-            effects.push(Effect::Withdraw(begun));
+        if !in_pool.is_empty() {
+            effects.push(Effect::Withdraw(in_pool));
         }
     }
 
@@ -629,7 +630,7 @@ impl Session {
             return;
         };
         if out
-            .queued
+            .started_after
             .replace(now.saturating_duration_since(out.arrived))
             .is_none()
         {
@@ -661,9 +662,9 @@ impl Session {
             let latest = now
                 .saturating_duration_since(out.arrived)
                 .checked_sub(judged.run.output.duration);
-            out.queued = out
-                .queued
-                .map(|queued| queued.min(latest.unwrap_or(queued)));
+            out.started_after = out
+                .started_after
+                .map(|started_after| started_after.min(latest.unwrap_or(started_after)));
             self.done.ran += 1;
             self.estimator.took(judged.run.output.duration);
             self.done.unexpected += u64::from(ending.as_expected() == Some(false));
@@ -684,7 +685,7 @@ impl Session {
             return;
         };
         effects.push(Effect::Demand(Demand::Ended(lease)));
-        self.running -= u16::from(out.queued.is_some());
+        self.running -= u16::from(out.started_after.is_some());
         let bytes = match &ending {
             RemoteEnding::Judged(run) => run.size(),
             RemoteEnding::Failed { reason, .. } | RemoteEnding::ExecutorError { reason } => {
@@ -697,7 +698,7 @@ impl Session {
             }
         };
         let queued = out
-            .queued
+            .started_after
             .unwrap_or_else(|| now.saturating_duration_since(out.arrived));
         self.enqueue_update(
             now,

@@ -292,8 +292,8 @@ pub enum Contact {
     Dialling,
     /// A link is up, so the peer has proved that it holds the key.
     Linked,
-    /// The peer is trusted, and the owner of the links decides when to dial it. The owner is
-    /// notified again if the peer restarts or moves.
+    /// The peer is trusted, but discovery leaves it to the daemon's registry to dial it. The registry
+    /// is notified again if the peer restarts or moves.
     Spare,
     /// The last dial failed, or the link was lost.
     Failed {

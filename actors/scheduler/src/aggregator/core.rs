@@ -19,7 +19,7 @@ pub struct VerdictPolicy {
     /// Whether a flaky test makes the run fail.
     pub flaky_fails: bool,
     /// Whether the run fails if the total timeout cuts tests off.
-    pub timeout_fails: bool,
+    pub total_timeout_fails: bool,
     /// The parts of the selection that the run omits.
     pub omissions: Vec<Omission>,
 }
@@ -175,7 +175,7 @@ impl AggregatorCore {
             } else {
                 now.instant
             }),
-            timeout_fails: self.policy.timeout_fails,
+            total_timeout_fails: self.policy.total_timeout_fails,
         };
         let infra_errors = std::mem::take(&mut self.infra_errors);
         let omissions = std::mem::take(&mut self.policy.omissions);

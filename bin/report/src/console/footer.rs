@@ -353,7 +353,7 @@ fn notes(summary: &Summary) -> Vec<String> {
     }
     if summary.stopped == Some(StopReason::TotalTimeout)
         && summary.is_partial()
-        && !summary.timeout_fails
+        && !summary.total_timeout_fails
     {
         notes.push(
             "Tests cut off by --total-timeout-sec do not count as failures in V8 checkouts, or once \
@@ -405,7 +405,9 @@ pub fn where_tests_ran(end: &RunEnd) -> Option<String> {
     text.push('.');
     let status = |peer: &PeerShare| match (
         was_used(peer),
-        peer.out.as_deref().map(|out| out.trim_end_matches('.')),
+        peer.why_unused
+            .as_deref()
+            .map(|why| why.trim_end_matches('.')),
     ) {
         (false, reason) => Some(format!(
             "not used: {}",
@@ -417,7 +419,7 @@ pub fn where_tests_ran(end: &RunEnd) -> Option<String> {
     let is_cause = |peer: &PeerShare| {
         end.cause
             .as_ref()
-            .zip(peer.out.as_ref())
+            .zip(peer.why_unused.as_ref())
             .is_some_and(|(cause, out)| cause.contains(out))
     };
     let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
@@ -508,7 +510,7 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::from_millis(470),
-            timeout_fails: true,
+            total_timeout_fails: true,
         }
     }
 
@@ -560,7 +562,7 @@ mod tests {
         assert!(notes(&cut_off).is_empty());
         assert_eq!(
             notes(&Summary {
-                timeout_fails: false,
+                total_timeout_fails: false,
                 ..cut_off
             })
             .len(),
@@ -670,7 +672,7 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::ZERO,
-            timeout_fails: false,
+            total_timeout_fails: false,
         })
     }
 
@@ -692,7 +694,7 @@ mod tests {
                     tests: 0,
                     asked,
                     sent,
-                    out,
+                    why_unused: out,
                 },
             );
         }
@@ -711,7 +713,7 @@ mod tests {
         let mut end = end();
         let share = PeerShare {
             asked: true,
-            out: Some("no queue".into()),
+            why_unused: Some("no queue".into()),
             ..PeerShare::default()
         };
         end.peers
@@ -728,7 +730,7 @@ mod tests {
         end.peers.insert(
             "bob".into(),
             PeerShare {
-                out: Some("it is gone".into()),
+                why_unused: Some("it is gone".into()),
                 ..PeerShare::default()
             },
         );

@@ -538,7 +538,7 @@ mod tests {
             comments: false,
             exit_code_counts: true,
             skip_linker_warnings: true,
-            skip_hashes: true,
+            skip_triple_hash_lines: true,
             skip_unknown_flags: false,
             every_block: false,
             blank_passes: false,

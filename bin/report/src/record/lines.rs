@@ -167,7 +167,7 @@ pub struct LogCost {
     total: u64,
     /// The length of the lines in bytes.
     pub length: u64,
-    /// The weight of the arguments from the first line that reports repeat in every command.
+    /// The weight of the arguments in the first line of the log. Reports repeat them in every command.
     command: u64,
     /// The weight of the heaviest path that reports substitute into a command argument.
     heaviest_path: u64,

@@ -384,7 +384,7 @@ impl Merger {
         all.duration_ns = all.duration_ns.max(end.duration_ns);
         all.not_run = all.not_run.saturating_add(end.not_run);
         all.all_listed &= end.all_listed;
-        all.timeout_fails |= end.timeout_fails;
+        all.total_timeout_fails |= end.total_timeout_fails;
         all.accepted &= end.accepted;
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);

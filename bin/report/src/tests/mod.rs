@@ -192,7 +192,7 @@ fn summary(stop: StopReason) -> Summary {
         listing_complete: true,
         stopped: Some(stop),
         elapsed: Duration::from_millis(11_600),
-        timeout_fails: true,
+        total_timeout_fails: true,
     }
 }
 

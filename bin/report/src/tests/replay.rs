@@ -393,7 +393,7 @@ prop_compose! {
     fn run()(
         steps in vec((duration(), kind()), 0..16), stopped in maybe(stop()), cause in maybe(text()),
         errors in vec(maybe(text()), 0..3), elapsed in duration(),
-        (listing_complete, timeout_fails) in any::<(bool, bool)>(),
+        (listing_complete, total_timeout_fails) in any::<(bool, bool)>(),
     ) -> Vec<Event> {
         let mut now = Moment { instant: Instant::now(), at: SystemTime::UNIX_EPOCH + elapsed * 10_000_001 };
         let mut progress = Progress::new(now.instant);
@@ -407,7 +407,7 @@ prop_compose! {
         let infra_errors: Vec<_> = not_run.iter().zip(errors).filter_map(error).collect();
         let counts = Counts { infra_errors: infra_errors.len() as u64, ..progress.stats().counts };
         let summary = Summary {
-            counts, skipped: 3, not_run: not_run.len() as u64, listing_complete, stopped, elapsed, timeout_fails,
+            counts, skipped: 3, not_run: not_run.len() as u64, listing_complete, stopped, elapsed, total_timeout_fails,
         };
         let end = RunEnd { infra_errors, cause, ..progress.end(summary, not_run) };
         events.push(progress.event(now, EventKind::RunFinished(Box::new(end))));

@@ -307,7 +307,7 @@ impl Execution<'_> {
             flaky_fails: policy
                 .flaky_fails
                 .unwrap_or(products.follows(Conventions::FLAKY_FAILS)),
-            timeout_fails: match policy.cut_off {
+            total_timeout_fails: match policy.cut_off {
                 CutOff::AsInTree => !products.follows(Conventions::TOTAL_TIMEOUT_PASSES),
                 CutOff::Fails => true,
                 CutOff::Repetition => false,

@@ -135,7 +135,7 @@ fn v8s() -> impl Strategy<Value = Judge> {
                 comments: one,
                 exit_code_counts: other,
                 skip_linker_warnings: true,
-                skip_hashes: one,
+                skip_triple_hash_lines: one,
                 skip_unknown_flags: one,
                 every_block: one,
                 blank_passes: negative,

@@ -299,7 +299,7 @@ fn of_compared_output_only_the_lines_that_differ_count() {
         comments: true,
         exit_code_counts: true,
         skip_linker_warnings: false,
-        skip_hashes: false,
+        skip_triple_hash_lines: false,
         blank_passes: false,
         skip_unknown_flags: false,
         every_block: false,

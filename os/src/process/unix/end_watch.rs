@@ -18,7 +18,7 @@ use signal_hook::consts::SIGCHLD;
 use crate::interrupts::is_ignored;
 use crate::process::backend;
 
-/// Watches for a leader's exit, through a descriptor that becomes readable.
+/// Watches for a child's exit, through a descriptor that becomes readable.
 pub(crate) trait EndWatch: Send {
     /// Starts watching a child that has not been reaped. Only one child can be watched at a time.
     fn arm(&mut self, child: Pid) -> io::Result<()>;

@@ -8,8 +8,8 @@
 //! run time and at most the last 0.2 s. Children are never counted, such as an engine behind a
 //! wrapper that waits for it.
 //!
-//! A process that exits immediately costs nothing. One that runs for 30 ms takes five samples,
-//! which cost 0.2 ms of CPU time. So memory is only measured on request (V8: `log_process_stats`).
+//! A process that exits immediately costs nothing. One that runs for 30 ms costs 0.2 ms of CPU
+//! time, which adds up, so memory is only measured on request (V8: `log_process_stats`).
 //! V8 (13.8 process_utils.py) samples a process's current use every 0.2 s.
 
 use std::fs::File;

@@ -48,7 +48,7 @@ impl Collector {
     }
 
     /// Returns the top-level key whose value is being parsed.
-    fn top(&self) -> Option<&str> {
+    fn top_level_key(&self) -> Option<&str> {
         self.keys.first()?.as_deref()
     }
 
@@ -65,7 +65,7 @@ impl Collector {
             (_, _) if self.waits_for_key() => self.set_key(String::new()),
             _ => {}
         }
-        match (self.open.len(), self.top(), kind) {
+        match (self.open.len(), self.top_level_key(), kind) {
             (1, Some("negative"), Collection::Mapping) => {
                 self.fields.negative = Some(Negative {
                     line,

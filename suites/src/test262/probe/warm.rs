@@ -103,7 +103,7 @@ impl ShellProbe {
             writable.replace(FILE.as_ref(), &check.file)?;
             Ok(dir.join(FILE))
         });
-        let runner = self.listings.runner.as_ref()?;
+        let runner = self.command_runner.runner.as_ref()?;
         let outputs = match runner.run_warm(&self.command_with(&args), &mut files) {
             Ok(outputs) => outputs,
             Err(error) => return Some(format!("the warm engine {error}")),

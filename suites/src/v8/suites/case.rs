@@ -345,7 +345,7 @@ impl V8Test {
                     // Only the webkit suite sets `comments`, and it always checks the exit code.
                     exit_code_counts: comments || dialect.lines_exit_code_counts,
                     skip_linker_warnings: dialect.skip_linker_warnings,
-                    skip_hashes: dialect.lines_skip_hashes,
+                    skip_triple_hash_lines: dialect.lines_skip_hashes,
                     blank_passes: comments && dialect.blank_webkit_passes,
                     skip_unknown_flags: dialect.lines_skip_unknown_flags,
                     every_block: dialect.lines_every_block,

@@ -37,7 +37,7 @@ pub fn judging(suite: &V8Suite, upstream: &UpstreamTest) -> Option<Judging> {
         Some(_) => return None,
     };
     let can_invert = matches!(judging, Judging::Failed | Judging::Test262);
-    (can_invert || !upstream.has(INVERTED)).then_some(judging)
+    (can_invert || !upstream.is_true(INVERTED)).then_some(judging)
 }
 
 /// Builds the case for a test that the upstream runner listed.
@@ -117,7 +117,7 @@ fn judge(
         key: TestKey::default(),
         prepared: V8TestData {
             exception: upstream.text("expected exception").map(String::from),
-            asynchronous: upstream.has("expected report of completion"),
+            asynchronous: upstream.is_true("expected report of completion"),
             ..V8TestData::default()
         },
     };

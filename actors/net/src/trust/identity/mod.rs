@@ -255,7 +255,7 @@ pub enum HomeError {
     },
     /// The daemon's ports file is malformed.
     #[error("cannot use {}: not written by a daemon: {why}", path.display())]
-    NoPorts {
+    MalformedPorts {
         /// The file.
         path: PathBuf,
         /// What is wrong with the content.

@@ -199,7 +199,7 @@ impl Home {
         };
         match toml::from_slice(&bytes) {
             Ok(ports) => Ok(Some(ports)),
-            Err(error) => Err(HomeError::NoPorts {
+            Err(error) => Err(HomeError::MalformedPorts {
                 path,
                 why: error.message().to_owned(),
             }),

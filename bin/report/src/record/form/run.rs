@@ -388,7 +388,7 @@ forms! {
         /// The error that aborted the run.
         reason: Option<String>,
         /// Whether the run fails if the total timeout prevents tests from finishing.
-        timeout_fails: bool,
+        total_timeout_fails: bool,
         /// Whether `--write-expectations` or `--update` has recorded every unexpected result.
         accepted: bool,
         /// The tests that no machine could finish.
@@ -466,7 +466,7 @@ impl EndForm {
             all_listed: summary.listing_complete,
             stopped: summary.stopped.map(Into::into),
             reason: cause,
-            timeout_fails: summary.timeout_fails,
+            total_timeout_fails: summary.total_timeout_fails,
             accepted: is_accepted,
             infrastructure_errors: infra_errors.into_iter().map(error).collect(),
             peers: used_peers(&peers),
@@ -526,7 +526,7 @@ impl EndForm {
             listing_complete: self.all_listed,
             stopped: self.stopped.clone().map(Into::into),
             elapsed: Duration::from_nanos(self.duration_ns),
-            timeout_fails: self.timeout_fails,
+            total_timeout_fails: self.total_timeout_fails,
         }
     }
 }
