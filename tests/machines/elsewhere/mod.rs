@@ -217,12 +217,10 @@ impl Running {
     /// Reads on until the output has `text` this many times.
     pub fn wait_for_count(&mut self, text: &str, count: usize) {
         while self.seen.matches(text).count() < count {
-            assert_ne!(
-                self.output.read_line(&mut self.seen).unwrap(),
-                0,
-                "no {text:?} in {}",
-                self.seen
-            );
+            if self.output.read_line(&mut self.seen).unwrap() == 0 {
+                let stderr = std::io::read_to_string(self.process.stderr.take().unwrap());
+                panic!("no {text:?} in {}{}", self.seen, stderr.unwrap());
+            }
         }
     }
 
