@@ -21,18 +21,20 @@ options! {
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Work {
-        /// Address to listen on for runners from trusted peers. Falls back to 0.0.0.0 if IPv6 is
+        /// Address on which to accept connections from runners on trusted peers. Falls back to
+        /// 0.0.0.0 if IPv6 is
         /// unavailable.
         pub address: SocketAddr,
         /// Number of tests to run in parallel [default: one per processor].
         pub jobs: Option<NonZeroU16>,
-        /// How clients share this machine: fair (test by test) or serial (one whole run after the
-        /// other).
+        /// How clients share this machine: fair (their tests are interleaved) or serial (one run at
+        /// a time).
         pub share: ShareMode,
         /// Maximum number of clients to serve at once with fair sharing. Additional clients have to
         /// wait.
         pub max_clients: NonZeroU16,
-        /// Disk space in GiB, in the home directory, for tests and engines received from peers.
+        /// Maximum disk space for tests and engines received from peers, in GiB. These are stored
+        /// in the home directory.
         pub store_limit: NonZeroU32,
         /// Number of days to keep unused files received from peers.
         pub store_days: NonZeroU16,
@@ -43,15 +45,15 @@ options! {
         /// Minimum confinement that this machine accepts for peers' tests: full, partial or off.
         /// The strongest available level is always used.
         pub confine: LeastConfinement,
-        /// Network access for peers' tests: none, loopback (a private one) or host.
+        /// Network access for peers' tests: none, loopback (a private loopback interface) or host.
         pub network: TestNetwork,
-        /// Memory in MiB that the tests of all jobs may use together [default: three quarters of
+        /// Maximum total memory for tests across all jobs, in MiB [default: three quarters of
         /// this machine's memory].
         pub max_memory: Option<NonZeroU32>,
         /// Maximum number of processes and threads per job [default: 1024, plus 128 per parallel
         /// test].
         pub max_processes: Option<NonZeroU32>,
-        /// Disk space in MiB for the files that the tests of a job write [default: 8192].
+        /// Maximum disk space that a job's tests can use, in MiB [default: 8192].
         pub max_disk: Option<NonZeroU32>,
         /// Stop a job if free disk space falls below this many MiB. The threshold is capped at 5%
         /// of the disk's size [default: 1024].

@@ -48,11 +48,11 @@ pub struct Settings {
     pub status: Status,
     /// How daemons find each other.
     pub discovery: Discovery,
-    /// The rules of transitive trust.
+    /// Settings for transitive trust.
     pub trust: Trust,
-    /// The cluster page, and metrics.
+    /// Settings for the cluster page and metrics endpoint.
     pub web: Web,
-    /// Where the daemon logs, and at which level.
+    /// Log file location and verbosity.
     pub log: Log,
 }
 
@@ -63,8 +63,8 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Local {
         /// A loopback address on which local runners and peerd commands can connect, in addition to
-        /// the socket in the home directory [default: none]. In this and the other addresses, port
-        /// 0 selects any free port.
+        /// the socket in the home directory [default: none]. In any address setting, use port 0 to
+        /// pick a free port.
         #[serde(deserialize_with = "loopback")]
         pub address: Option<SocketAddr>,
     }
@@ -98,15 +98,15 @@ options! {
         /// The IPv6 multicast group that all peers use.
         #[serde(deserialize_with = "multicast_v6")]
         pub group_v6: Ipv6Addr,
-        /// Names of the network interfaces to use. If empty, all interfaces that are up are used,
-        /// except point-to-point ones.
+        /// Names of the network interfaces to use. If empty, the daemon uses all active interfaces
+        /// except point-to-point interfaces.
         pub interfaces: Vec<String>,
         /// Peers that cannot be reached by multicast. Each is written as host:port, using the
         /// peer's UDP port.
         pub peers: Vec<HostPort>,
         /// Maximum number of peers to remember.
         pub capacity: NonZeroUsize,
-        /// The name that other machines display for this one [default: the host name].
+        /// This machine's name, as shown on other machines [default: the host name].
         pub name: Option<String>,
     }
 }
