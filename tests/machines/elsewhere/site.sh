@@ -40,6 +40,7 @@ await() {
 }
 
 listens() { : <"/dev/tcp/$1/$2"; } 2>/dev/null
+is_closed() { ! listens "$@"; }
 
 # Hosts in ssh_config: node1, node2, loopback, "asks" (a password) and "stranger" (an unknown key).
 start_sshd() {
@@ -128,6 +129,8 @@ start_buildgrid() {
 }
 
 start_server() {
+  # A killed server keeps its port until its last write has finished, and would be mistaken for the new one.
+  await is_closed 10.77.0.11 50051 || return
   on 1 "$venv/bin/bgd" server start buildgrid.yml &
   await listens 10.77.0.11 50051
 }
