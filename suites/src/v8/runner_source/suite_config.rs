@@ -61,7 +61,7 @@ impl SuiteConfig {
                 None
             }
         };
-        let sub_tests = table("SUB_TESTS");
+        let sub_tests = table("SUB_TESTS").or_else(|| sub_tests_of_class(&tokens));
         let additional_variants = table("ADDITIONAL_VARIANTS");
         let default_flags = table("default_flags");
         let mut excluded = |name| {
@@ -91,6 +91,19 @@ impl SuiteConfig {
             problems,
         )
     }
+}
+
+/// Reads `SUB_TESTS = ('a', 'b')` from the suite's class, where older versions of V8 define it.
+fn sub_tests_of_class(tokens: &[Token<'_>]) -> Option<Vec<String>> {
+    let mut names = Vec::new();
+    for token in between(tokens, "SUB_TESTS = (")? {
+        match token {
+            Token::Str(name) => names.push(name.clone()),
+            Token::Op(",") => {}
+            _ => return None,
+        }
+    }
+    Some(names)
 }
 
 /// Reads `def NAME(self): return {"a", B}` or `return set(B)`, where the module assigns B.
@@ -163,6 +176,14 @@ mod tests {
             of("return {'intl402'} if self.test_config.noi18n else set()"),
             strings(&[])
         );
+    }
+
+    /// Regression: the fuzzers that V8 5.5 to 6.3 added were silently left out.
+    #[test]
+    fn the_fuzzers_are_read_from_the_class_of_an_old_suite() {
+        let source = "class FuzzerTestSuite(testsuite.TestSuite):\n  SUB_TESTS = ( 'json',\n          'wasm_call', )\n";
+        let config = SuiteConfig::parse(source, Path::new(FILE)).0;
+        assert_eq!(config.sub_tests, strings(&["json", "wasm_call"]));
     }
 
     #[test]
