@@ -11,6 +11,7 @@ import sys
 
 ours_file, theirs_file, tree = sys.argv[1:4]
 OUTCOMES = {"PASS", "FAIL", "CRASH", "TIMEOUT"}
+MODE_FLAGS = {"--nobreak-on-abort", "--nohard-abort", "--nodead-code-elimination", "--nofold-constants"}
 
 
 def relative(word):
@@ -34,13 +35,21 @@ def own(test):
     return key, (sorted(test["expected"]), test["timeout"], test["slow"], test["variant"])
 
 
+def without_second_file(test):
+    """Until 5.0, V8 passes each of preparser's files twice, with the mode's flags in between. runner passes it once."""
+    command = test["command"]
+    if test["suite"] != "preparser" or not command[-1].endswith(".js") or command[-1] not in command[:-1]:
+        return command
+    return [word for word in command[:-1] if word not in MODE_FLAGS]
+
+
 def theirs(test):
     # V8's classic runner can never match a set without an outcome; here it means PASS, as in later versions.
     expected = sorted(OUTCOMES.intersection(test["expected"])) or ["PASS"]
     # The suite test262 interprets FAIL_SLOPPY itself.
     if "FAIL_SLOPPY" in test["expected"] and "--use-strict" not in test["command"]:
         expected = ["FAIL"]
-    key = (test["suite"], test["path"], tuple(relative(word) for word in test["command"]))
+    key = (test["suite"], test["path"], tuple(relative(word) for word in without_second_file(test)))
     return key, (expected, test["timeout"], test["slow"], test["variant"])
 
 
