@@ -528,6 +528,12 @@ fn what_needs_a_build_or_an_engine_says_so() {
             "no suite selected\n    skipped, because there is no build with their shell: own\n    suites here: own",
         ],
     );
+    // As in V8's runner, an unknown variant is reported first.
+    says(
+        &run(build, &["--variants=meh"]),
+        5,
+        &["unknown variant 'meh'"],
+    );
     let engine = "kind = 'files'\nfiles = '*.js'\ncommand = 'sh {shell} {file}'\n";
     says(
         &run(engine, &["own"]),

@@ -49,13 +49,18 @@ impl Tree {
         // Suites are selected and filtered by name only. Opening a suite may run a program to list
         // its tests, so suites whose tests are all excluded are never opened.
         let context = SelectionContext::read(&project)?;
+        let selection = context.select(&mut notes.warnings);
+        if matches!(selection, Err(OpenError::NoSuites { .. })) {
+            // V8's runner reports an unknown variant first, and with a different exit code.
+            selected_variants(&run, &[])?;
+        }
         let Selected {
             selectors,
             suites: mut chosen,
             exclusions,
             unsupported,
             name_part,
-        } = context.select(&mut notes.warnings)?;
+        } = selection?;
         notes.add_unsupported(unsupported, &run);
         let mut narrowing = Narrowing::new(&run, exclusions, &context.known_suites)?;
         chosen.retain(|suite| narrowing.keep_or_drop_suite(&suite.name));
