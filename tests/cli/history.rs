@@ -526,6 +526,9 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
         )),
         [] as [&str; 0]
     );
+    // The suite selects all variants, whatever the other argument says.
+    let arguments = ["flaky", "mjsunit", "mjsunit/by-itself (stress)"];
+    assert_eq!(told(&run_history_command(&tree, &arguments)), ["by-itself"]);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use crate::judging::{PASS, because};
 mod driver;
 mod records;
 mod rejections;
+mod splitter;
 mod tap;
 mod unexpected;
 

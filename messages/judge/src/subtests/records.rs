@@ -22,13 +22,11 @@ use flotilla_messages::{Captured, Exit, Judge, Service, Subtest, SubtestStatus};
 use memchr::memmem;
 
 use super::rejections::Rejections;
+use super::splitter::{Keep, LineSplitter};
 use super::tap::TapReader;
 
 /// The prefix of the marker in the driver's first line.
 pub(super) const BEGIN: &[u8] = b"Flotilla:Subtests:";
-/// The maximum number of bytes buffered per line. The driver truncates its strings, so a record is
-/// much smaller.
-pub(super) const MAX_LINE: usize = 1 << 20;
 /// The maximum number of subtests per file.
 const MAX_SUBTESTS: usize = 250_000;
 /// The maximum total size of a file's subtest names, in bytes.
@@ -60,13 +58,12 @@ pub struct Records {
     pub exceeds_limits: bool,
     /// Whether stderr must be searched for rejected promises, because the driver could not listen
     /// for them.
-    checks_stderr: bool,
+    pub checks_stderr: bool,
     /// The random marker. Empty until the driver's first line is read.
     pub(super) mark: Vec<u8>,
     /// The server's ports in this run, each with its usual number.
     ports: Vec<(String, String)>,
-    /// The incomplete line buffered so far.
-    pending: Vec<u8>,
+    lines: LineSplitter,
     /// The state of the reader, if the output is TAP.
     tap: Option<TapReader>,
     name_bytes: usize,
@@ -88,27 +85,20 @@ impl Records {
 
     /// Processes the next bytes of stdout.
     pub fn read(&mut self, bytes: &[u8]) {
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            // For a long line, TAP only needs the beginning, whereas a driver record is at the end.
-            if self.tap.is_some() {
-                self.pending.truncate(MAX_LINE);
-            } else if self.pending.len() > 2 * MAX_LINE {
-                self.pending.drain(..self.pending.len() - MAX_LINE);
-            }
-            self.pending.extend_from_slice(piece);
-            if piece.ends_with(b"\n") {
-                let line = std::mem::take(&mut self.pending);
-                self.read_line(line.trim_ascii_end());
-            }
+        // For a long line, TAP only needs the beginning, whereas a driver record is at the end.
+        let keep = match self.tap {
+            Some(_) => Keep::Start,
+            None => Keep::End,
+        };
+        for line in self.lines.split(bytes, keep) {
+            self.read_line(line.trim_ascii_end());
         }
     }
 
-    /// Adds the rejections from stderr, if the driver requested that.
+    /// Adds the rejections from stderr. Only applies if [`Self::checks_stderr`] is set.
     pub fn add_rejections(&mut self, rejections: Rejections) {
-        if self.checks_stderr {
-            self.rejections = rejections.finish();
-            self.exceeds_limits |= self.rejections.len() > MAX_ERRORS;
-        }
+        self.rejections = rejections.finish();
+        self.exceeds_limits |= self.rejections.len() > MAX_ERRORS;
     }
 
     /// Finalises the results after the process exits. Returns whether `exit` is consistent with

@@ -3,7 +3,8 @@
 
 use flotilla_messages::Subtest;
 
-use super::records::{MAX_ERRORS, MAX_LINE};
+use super::records::MAX_ERRORS;
+use super::splitter::{Keep, LineSplitter};
 
 /// How runtimes describe a rejected promise, in lower case.
 const PHRASES: [&str; 3] = [
@@ -28,20 +29,14 @@ pub struct Rejections {
     errors: Vec<Subtest>,
     /// How many more frames may be added to the last error.
     frames_left: usize,
-    /// The incomplete line buffered so far.
-    pending: Vec<u8>,
+    lines: LineSplitter,
 }
 
 impl Rejections {
     /// Processes the next bytes of stderr.
     pub fn read(&mut self, bytes: &[u8]) {
-        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            self.pending.truncate(MAX_LINE);
-            self.pending.extend_from_slice(piece);
-            if piece.ends_with(b"\n") {
-                let line = std::mem::take(&mut self.pending);
-                self.read_line(String::from_utf8_lossy(&line).trim_end());
-            }
+        for line in self.lines.split(bytes, Keep::Start) {
+            self.read_line(String::from_utf8_lossy(&line).trim_end());
         }
     }
 

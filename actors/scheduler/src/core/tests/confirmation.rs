@@ -287,6 +287,13 @@ fn find_without(run: &mut Run, test: u64, others: &[ExecutorId]) {
     }
 }
 
+/// Overrules a peer until it is considered unreliable.
+fn discredit(run: &mut Run, peer: &str) {
+    for _ in 0..MAX_OVERRULED {
+        run.core.overrule(peer, &mut Vec::new());
+    }
+}
+
 /// Answers the leases of these executors until none is left.
 fn finish_all(run: &mut Run, outcomes: &[(ExecutorId, Outcome)]) {
     let is_busy = |run: &Run, executor| !run.live_leases(executor).is_empty();
@@ -313,9 +320,7 @@ fn one_remaining_peer_cannot_vouch_for_a_failure_of_a_discredited_one() {
         finish_all(&mut run, &everywhere(Outcome::Fail));
     }
     run.lose(eve);
-    for _ in 0..MAX_OVERRULED {
-        run.core.overrule("bob", &mut Vec::new());
-    }
+    discredit(&mut run, "bob");
     run.handle(Input::AllFound);
     while !run.all.ends_run() {
         let audits = run.core.confirmations.open.iter();
@@ -344,9 +349,7 @@ fn a_failure_that_one_peer_seconded_is_audited_again_if_either_peer_is_discredit
         run.join(ADA, 1);
         run.fail(ADA);
         assert!(run.core.confirmations.is_empty());
-        for _ in 0..MAX_OVERRULED {
-            run.core.overrule(discredited, &mut Vec::new());
-        }
+        discredit(&mut run, discredited);
         assert!(!run.core.confirmations.is_empty(), "{discredited}");
     }
 }
@@ -392,9 +395,7 @@ fn a_peer_confirms_failures_while_this_machine_is_behind_but_is_no_witness_for_t
     assert_eq!(run.core.confirmations.waiting(), MAX_BACKLOG);
     assert_eq!(run.fail(ADA).verdicts(), [failed(test).on(BOB)]);
 
-    for _ in 0..MAX_OVERRULED {
-        run.core.overrule("bob", &mut Vec::new());
-    }
+    discredit(&mut run, "bob");
     let mut audited = run.core.confirmations.open.keys();
     assert!(audited.any(|&index| run.core.table.id(index) == CaseId(test)));
 }
