@@ -118,7 +118,7 @@ impl LocalExecutor {
             return true;
         };
         let is_idle = control.await_idle(KILL_TIMEOUT);
-        let is_clean = control.end_orphans();
+        let is_clean = control.end_all_processes();
         is_idle && is_clean
     }
 }

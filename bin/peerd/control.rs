@@ -90,7 +90,7 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
         }
     }
     if settings.web.enabled {
-        web::metrics_token_digest(home, &settings.web.metrics_token)?;
+        web::ensure_metrics_token(home, &settings.web.metrics_token)?;
     }
     Ok(())
 }

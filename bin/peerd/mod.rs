@@ -34,7 +34,7 @@ use flotilla_net::trust::identity::{Home, Identity};
 use flotilla_os::stdio::set_inherited_cloexec;
 use flotilla_report::format::counted;
 use flotilla_store::Findings;
-use flotilla_store::blobs::verify_store;
+use flotilla_store::blobs::verify_and_clean_store;
 use flotilla_store::workspace::verify_workspaces;
 
 use crate::{helper_process, manual};
@@ -173,7 +173,7 @@ fn print_log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError
 /// blocked.
 fn verify(home: &Home) -> Result<(), CommandError> {
     home.identity()?;
-    let store = verify_store(&home.blobs())?;
+    let store = verify_and_clean_store(&home.blobs())?;
     print_findings("store", &store)?;
     let workspaces = verify_workspaces(&home.work())?;
     print_findings("workspaces", &workspaces)?;

@@ -9,7 +9,7 @@ use flotilla_daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
 use flotilla_messages::wire::CloseReason;
 use flotilla_net::trust::identity::{Claim, Home, Ports};
 use flotilla_os::host_name;
-use flotilla_sandbox::limits::delegated_cgroup;
+use flotilla_sandbox::limits::set_up_jobs_cgroup;
 use sd_notify::NotifyState;
 
 use crate::peerd::cli::ServeArgs;
@@ -127,7 +127,7 @@ async fn daemon_settings(settings: &config::Settings) -> Settings {
 /// shell and job process.
 fn work_settings(work: &Work) -> WorkSettings {
     log::info!("limits of a job: {}", work.limits());
-    let cgroups = delegated_cgroup()
+    let cgroups = set_up_jobs_cgroup()
         .inspect(|_| log::info!("jobs are limited by cgroups"))
         .inspect_err(|error| log::info!("jobs are limited without cgroups: {error}"));
     let program = flotilla_os::machine::program_path().inspect_err(|error| {

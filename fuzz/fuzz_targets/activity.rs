@@ -11,10 +11,15 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
     let mut input = BytesMut::from(&framed(bytes)[..]);
-    let Ok(Some(activity)) = Codec::new(Limits::ESTABLISHED).decode::<Activity>(&mut input) else { return };
+    let Ok(Some(activity)) = Codec::new(Limits::ESTABLISHED).decode::<Activity>(&mut input) else {
+        return;
+    };
     let Activity { jobs, runs, .. } = activity.sanitized();
     assert!(jobs.len() <= MAX_LISTED && runs.len() <= MAX_LISTED);
-    let subjects = jobs.iter().map(|job| &job.subject).chain(runs.iter().map(|run| &run.subject));
+    let subjects = jobs
+        .iter()
+        .map(|job| &job.subject)
+        .chain(runs.iter().map(|run| &run.subject));
     for name in subjects.flat_map(|subject| [&subject.tree, &subject.suite]) {
         assert!(name.len() <= 128 && !name.contains(char::is_control));
     }

@@ -13,15 +13,24 @@ use libfuzzer_sys::fuzz_target;
 const DOMAIN: &[u8] = b"flotilla datagram v1\0";
 
 fuzz_target!(|input: &[u8]| {
-    let Some((choice, rest)) = input.split_first() else { return };
+    let Some((choice, rest)) = input.split_first() else {
+        return;
+    };
     let key = SigningKey::from_bytes(&[7; 32]);
     let kind = match choice >> 4 & 3 {
         0 => DatagramKind::Reply,
         1 => DatagramKind::Goodbye,
         _ => DatagramKind::Announce,
     };
-    let label = Label { name: MachineName::new("beta"), pairing: choice & 8 == 0 };
-    let valid = Presence { label, ..presence() }.sign(kind, &key);
+    let label = Label {
+        name: MachineName::new("beta"),
+        pairing: choice & 8 == 0,
+    };
+    let valid = Presence {
+        label,
+        ..presence()
+    }
+    .sign(kind, &key);
     let bytes = match choice % 4 {
         0 => rest.to_vec(),
         1 => altered(&valid, rest),
@@ -35,14 +44,31 @@ fuzz_target!(|input: &[u8]| {
             signed_again(bytes, DOMAIN, &key)
         }
     };
-    let Ok(datagram) = Datagram::open(&bytes) else { return };
+    let Ok(datagram) = Datagram::open(&bytes) else {
+        return;
+    };
     let issuer = VerifyingKey::from_bytes(&datagram.issuer).expect("a key was read");
-    let (body, signature) = bytes.split_last_chunk::<64>().expect("a signature was read");
+    let (body, signature) = bytes
+        .split_last_chunk::<64>()
+        .expect("a signature was read");
     let signature = Signature::from_bytes(signature);
-    issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");
+    issuer
+        .verify_strict(&[DOMAIN, body].concat(), &signature)
+        .expect("opened, and not signed");
     assert_eq!(datagram.fingerprint, Fingerprint::from_key(&issuer));
-    assert!(Datagram::claims_issuer(&bytes, &issuer, datagram.presence.boot));
-    let Presence { interval, protocol, work_port, status_port, unicast_port, .. } = datagram.presence;
+    assert!(Datagram::claims_issuer(
+        &bytes,
+        &issuer,
+        datagram.presence.boot
+    ));
+    let Presence {
+        interval,
+        protocol,
+        work_port,
+        status_port,
+        unicast_port,
+        ..
+    } = datagram.presence;
     assert!((5..=300).contains(&interval) && protocol.0 <= protocol.1);
     assert!(work_port != 0 && status_port != 0 && unicast_port != 0);
     // There is only one encoding, and no other key's signature is accepted.

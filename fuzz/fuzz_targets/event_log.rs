@@ -5,8 +5,8 @@
 
 use std::io::Cursor;
 
-use flotilla_report::record::RunReader;
 use flotilla_messages::EventKind;
+use flotilla_report::record::RunReader;
 use libfuzzer_sys::fuzz_target;
 
 const VALID: &[u8] = include_bytes!("../../tests/cli/runs/logs/1.0.ndjson");
@@ -17,12 +17,15 @@ fuzz_target!(|input: (u16, u8, &[u8])| {
     let altered = [before, bytes, rest.get(length.into()..).unwrap_or_default()].concat();
     let path = std::env::temp_dir().join(format!("flotilla-fuzz-log-{}", std::process::id()));
     std::fs::write(&path, bytes).unwrap();
-    let readers = [RunReader::open(&path), RunReader::new(&path, Box::new(Cursor::new(altered)))];
+    let readers = [
+        RunReader::open(&path),
+        RunReader::new(&path, Box::new(Cursor::new(altered))),
+    ];
     std::fs::remove_file(&path).unwrap();
     for mut reader in readers.into_iter().flatten() {
         let mut ends = 0;
-        let played =
-            reader.play(&mut |event| ends += u32::from(matches!(event.kind, EventKind::RunFinished(_))));
+        let played = reader
+            .play(&mut |event| ends += u32::from(matches!(event.kind, EventKind::RunFinished(_))));
         assert!(played.is_err() || ends == 1);
     }
 });

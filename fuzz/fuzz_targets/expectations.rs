@@ -6,9 +6,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_suites::syntax::python::Diagnostic;
 use flotilla_suites::expectations::entries::{Layer, Subject};
-use flotilla_suites::expectations::{EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, jsc_config, plain, skips, table};
+use flotilla_suites::expectations::{
+    EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, jsc_config, plain, skips, table,
+};
+use flotilla_suites::syntax::python::Diagnostic;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -25,7 +27,11 @@ fuzz_target!(|bytes: &[u8]| {
         keywords: None,
     };
     check(plain::read(Path::new("fuzz.txt"), &text, Naming::Across));
-    check(plain::read_skips(Path::new("fuzz.txt"), &text, Naming::Across));
+    check(plain::read_skips(
+        Path::new("fuzz.txt"),
+        &text,
+        Naming::Across,
+    ));
     check(Ok(skips::quickjs(Path::new("fuzz.conf"), &text)));
     for read in [jsc_config::read, skips::boa, skips::hermes] {
         if let Ok(file) = read(Path::new("fuzz"), &text) {
@@ -33,7 +39,13 @@ fuzz_target!(|bytes: &[u8]| {
         }
     }
     check(jsc::read(Path::new("fuzz.yaml"), &text, Naming::Across));
-    check(table::read(Path::new("fuzz.toml"), &text, Naming::Within("s".into()), reading, &table::no_setup));
+    check(table::read(
+        Path::new("fuzz.toml"),
+        &text,
+        Naming::Within("s".into()),
+        reading,
+        &table::no_setup,
+    ));
 });
 
 fn check(read: Result<EntryFile, Diagnostic>) {
@@ -44,8 +56,9 @@ fn check(read: Result<EntryFile, Diagnostic>) {
                 let layer = Layer::new(&file, suite);
                 for entry in &file.entries {
                     // A name matches itself, even if it has special characters.
-                    if let Some(name) =
-                        file.within(suite, entry).filter(|name| !name.contains(['*', '[']))
+                    if let Some(name) = file
+                        .within(suite, entry)
+                        .filter(|name| !name.contains(['*', '[']))
                     {
                         let part = Some((entry.variant.unwrap_or(0), false));
                         let general = entry.strictness.is_none();

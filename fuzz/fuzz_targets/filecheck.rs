@@ -10,23 +10,61 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: (&[u8], &[u8])| {
     let (test, stdout) = input;
-    let output = Output { stdout: Captured::whole(stdout), ..Output::default() };
-    for test in [test, &[b"CHECK: ", test].concat(), &[b"CHECK: {{", test, b"}}"].concat()] {
-        let judgement = judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(test));
+    let output = Output {
+        stdout: Captured::whole(stdout),
+        ..Output::default()
+    };
+    for test in [
+        test,
+        &[b"CHECK: ", test].concat(),
+        &[b"CHECK: {{", test, b"}}"].concat(),
+    ] {
+        let judgement = judge(
+            &Judge::FileCheck {
+                fails: None,
+                with_stderr: false,
+            },
+            &output,
+            Some(test),
+        );
         assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
-        let compare = Some(Compare { stream: Stream::Stdout, by: CompareBy::FileCheck });
-        let judgement = judge(&Judge::Checks(Checks { compare, ..Checks::default() }), &output, Some(test));
+        let compare = Some(Compare {
+            stream: Stream::Stdout,
+            by: CompareBy::FileCheck,
+        });
+        let judgement = judge(
+            &Judge::Checks(Checks {
+                compare,
+                ..Checks::default()
+            }),
+            &output,
+            Some(test),
+        );
         assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
     }
     // A line may contain anything except CHECK and the characters that only Python treats as
     // whitespace.
     let text = output.stdout.text();
-    let lines = text.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty());
+    let lines = text
+        .split(['\n', '\r'])
+        .map(str::trim)
+        .filter(|line| !line.is_empty());
     let test: String = lines
         .filter(|line| !line.contains("CHECK") && !line.contains(['\x1c', '\x1d', '\x1e', '\x1f']))
         .map(|line| format!("CHECK{{LITERAL}}: {line}\n"))
         .collect();
     if !test.is_empty() {
-        assert_eq!(judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(test.as_bytes())).why, None);
+        assert_eq!(
+            judge(
+                &Judge::FileCheck {
+                    fails: None,
+                    with_stderr: false
+                },
+                &output,
+                Some(test.as_bytes())
+            )
+            .why,
+            None
+        );
     }
 });

@@ -14,9 +14,14 @@ use libfuzzer_sys::fuzz_target;
 const MAX_FRAME_SIZE: usize = 4 << 10;
 
 fuzz_target!(|input: &[u8]| {
-    let Some((choice, rest)) = input.split_first() else { return };
+    let Some((choice, rest)) = input.split_first() else {
+        return;
+    };
     let hello = Greeting::Hello(Hello::for_this_build(8));
-    let refused = Greeting::Refused(Refused { reason: "versions do not meet".into(), versions: SUPPORTED_VERSIONS });
+    let refused = Greeting::Refused(Refused {
+        reason: "versions do not meet".into(),
+        versions: SUPPORTED_VERSIONS,
+    });
     let bytes = match choice % 6 {
         0 => rest.to_vec(),
         1 => altered(&frame(&hello), rest),
@@ -29,10 +34,17 @@ fuzz_target!(|input: &[u8]| {
     let mut codec = Codec::new(Limits::GREETING);
     loop {
         let before = input.len();
-        let Ok(Some(greeting)) = codec.decode::<Greeting>(&mut input) else { break };
-        assert!(before - input.len() <= 4 + MAX_FRAME_SIZE, "a frame beyond the limit was taken");
+        let Ok(Some(greeting)) = codec.decode::<Greeting>(&mut input) else {
+            break;
+        };
+        assert!(
+            before - input.len() <= 4 + MAX_FRAME_SIZE,
+            "a frame beyond the limit was taken"
+        );
         match &greeting {
-            Greeting::Hello(Hello { software, os, arch, .. }) => {
+            Greeting::Hello(Hello {
+                software, os, arch, ..
+            }) => {
                 assert!(software.len() + os.len() + arch.len() <= MAX_FRAME_SIZE);
                 assert_printable(&[software, os, arch]);
             }
@@ -46,20 +58,28 @@ fuzz_target!(|input: &[u8]| {
 fn assert_printable(texts: &[&String]) {
     for text in texts {
         let shown = untrusted_text(text, SHORT);
-        assert!(!shown.contains(is_harmful) && shown.chars().count() <= SHORT, "{shown:?}");
+        assert!(
+            !shown.contains(is_harmful) && shown.chars().count() <= SHORT,
+            "{shown:?}"
+        );
     }
 }
 
 fn frame(greeting: &Greeting) -> BytesMut {
     let mut out = BytesMut::new();
-    Codec::new(Limits::ESTABLISHED).encode(greeting, &mut out).expect("a greeting has a form on the wire");
+    Codec::new(Limits::ESTABLISHED)
+        .encode(greeting, &mut out)
+        .expect("a greeting has a form on the wire");
     out
 }
 
 fn read(bytes: &[u8]) -> Option<Greeting> {
     // Encoded again, it may exceed the limit a little: a field may have been missing, or a number
     // may have had a short form.
-    Codec::new(Limits::ESTABLISHED).decode(&mut BytesMut::from(bytes)).ok().flatten()
+    Codec::new(Limits::ESTABLISHED)
+        .decode(&mut BytesMut::from(bytes))
+        .ok()
+        .flatten()
 }
 
 /// The CBOR of a greeting. It is too short for snappy to compress, so the frame contains it
@@ -67,6 +87,9 @@ fn read(bytes: &[u8]) -> Option<Greeting> {
 fn cbor(greeting: &Greeting) -> Vec<u8> {
     let frame = frame(greeting);
     // The length, snappy's length in one byte, and the tag of one literal in one or two bytes.
-    let start = frame.windows(1).position(|byte| byte == [0xa1]).expect("a map of one entry");
+    let start = frame
+        .windows(1)
+        .position(|byte| byte == [0xa1])
+        .expect("a map of one entry");
     frame[start..].to_vec()
 }

@@ -11,8 +11,13 @@ fuzz_target!(|bytes: &[u8]| {
     if let Ok(directory) = Directory::decode(bytes) {
         assert_eq!(directory.encode(), bytes);
     }
-    let Some((claim, data)) = bytes.split_first_chunk::<4>() else { return };
-    let pack = Pack { unpacked: u32::from_be_bytes(*claim), data: data.to_vec() };
+    let Some((claim, data)) = bytes.split_first_chunk::<4>() else {
+        return;
+    };
+    let pack = Pack {
+        unpacked: u32::from_be_bytes(*claim),
+        data: data.to_vec(),
+    };
     if let Ok(unpacked) = pack.unpack() {
         let held: usize = unpacked.parts().map(|part| part.bytes.len()).sum();
         assert!(held <= MAX_PACK_SIZE);

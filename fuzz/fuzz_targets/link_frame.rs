@@ -20,7 +20,9 @@ fn read(mut input: BytesMut) {
         // Whatever was decoded can be encoded again, if not as compactly, and has the same meaning.
         let mut codec = Codec::new(Limits::ESTABLISHED);
         let mut out = BytesMut::new();
-        codec.encode(&greeting, &mut out).expect("it fitted in a frame");
+        codec
+            .encode(&greeting, &mut out)
+            .expect("it fitted in a frame");
         assert_eq!(codec.decode(&mut out).ok().flatten(), Some(greeting));
     }
     codec.set_limits(Limits::ESTABLISHED);

@@ -15,10 +15,14 @@ use libfuzzer_sys::fuzz_target;
 const NOW: u64 = 1_700_000_000;
 
 fuzz_target!(|input: &[u8]| {
-    let Some((choice, rest)) = input.split_first() else { return };
+    let Some((choice, rest)) = input.split_first() else {
+        return;
+    };
     let key = SigningKey::from_bytes(&[7; 32]);
     let approvals = (0..choice >> 4).map(|n| Fingerprint([n; 32]));
-    let valid = Statement::new(key.verifying_key(), 7, NOW, approvals).sign(&key).expect("few approvals");
+    let valid = Statement::new(key.verifying_key(), 7, NOW, approvals)
+        .sign(&key)
+        .expect("few approvals");
     let bytes = match choice % 4 {
         0 => rest.to_vec(),
         1 => altered(valid.bytes(), rest),
@@ -36,23 +40,41 @@ fuzz_target!(|input: &[u8]| {
             signed_again(bytes, DOMAIN, &key)
         }
     };
-    let Ok(statement) = SignedStatement::open(&bytes) else { return };
+    let Ok(statement) = SignedStatement::open(&bytes) else {
+        return;
+    };
     let content = statement.content();
     assert_eq!(statement.bytes(), bytes);
     assert!(bytes.len() <= MAX_BYTES && content.approvals.len() <= MAX_APPROVALS);
-    let (body, signature) = bytes.split_last_chunk::<64>().expect("a signature was read");
+    let (body, signature) = bytes
+        .split_last_chunk::<64>()
+        .expect("a signature was read");
     let signature = Signature::from_bytes(signature);
-    content.issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");
+    content
+        .issuer
+        .verify_strict(&[DOMAIN, body].concat(), &signature)
+        .expect("opened, and not signed");
     assert_eq!(statement.issuer(), Fingerprint::from_key(&content.issuer));
-    assert!(content.approvals.iter().all(|approved| statement.approves(approved)));
+    assert!(
+        content
+            .approvals
+            .iter()
+            .all(|approved| statement.approves(approved))
+    );
     assert!(content.approvals.is_sorted_by(|a, b| a < b));
     // There is only one encoding, and no other key's signature is accepted.
-    assert_eq!(content.clone().sign(&key).expect("it was accepted"), statement);
+    assert_eq!(
+        content.clone().sign(&key).expect("it was accepted"),
+        statement
+    );
     // The lifetime is not empty, and at most `LIFETIME`.
     assert!(content.issued < content.expires && content.expires - content.issued <= LIFETIME);
     assert!(statement.check_time(content.issued).is_ok());
     assert!(statement.check_time(content.expires).is_err());
     for now in [0, NOW, u64::MAX] {
-        assert_eq!(SignedStatement::verify(&bytes, now).is_ok(), statement.check_time(now).is_ok());
+        assert_eq!(
+            SignedStatement::verify(&bytes, now).is_ok(),
+            statement.check_time(now).is_ok()
+        );
     }
 });

@@ -7,8 +7,8 @@
 
 use std::path::Path;
 
-use flotilla_suites::syntax::python::Diagnostic;
 use flotilla_suites::expectations::{Outcomes, Reading, StatusFile, Syntax, Variables, Vocabulary};
+use flotilla_suites::syntax::python::Diagnostic;
 use libfuzzer_sys::fuzz_target;
 
 const VARIANTS: [&str; 3] = ["stress", "jitless", "default"];
@@ -40,7 +40,8 @@ fuzz_target!(|bytes: &[u8]| {
             syntax,
             keywords,
         };
-        let read = |variables| StatusFile::read(Path::new("fuzz.status"), &text, reading(variables));
+        let read =
+            |variables| StatusFile::read(Path::new("fuzz.status"), &text, reading(variables));
         let known = read(&variables);
         let mut lenient = variables.clone();
         lenient.allow_unknown();
@@ -65,8 +66,9 @@ fn check(read: Result<StatusFile, Diagnostic>) {
             for rule in &file.sources {
                 let test = rule.rule.strip_suffix('*').unwrap_or(&rule.rule);
                 let _ = file.why(test, Some(0), Outcomes::SKIP);
-                let found =
-                    (0..2).fold(file.outcomes(test), |all, v| all | file.outcomes_of_variant(test, v));
+                let found = (0..2).fold(file.outcomes(test), |all, v| {
+                    all | file.outcomes_added_by_variant(test, v)
+                });
                 // A rule that was not understood may or may not apply, so it is not found like a
                 // rule that does.
                 let may = !file.not_understood.is_empty();

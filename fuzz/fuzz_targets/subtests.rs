@@ -10,11 +10,27 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|printed: &[u8]| {
     let judged = |parts: &[&[u8]]| {
-        let output = Output { stdout: Captured::whole(parts.concat()), ..Output::default() };
-        judge(&Judge::Subtests(SubtestExpectation::default()), &output, None)
+        let output = Output {
+            stdout: Captured::whole(parts.concat()),
+            ..Output::default()
+        };
+        judge(
+            &Judge::Subtests(SubtestExpectation::default()),
+            &output,
+            None,
+        )
     };
-    let tap = Judge::Checks(Checks { tap: Some(Box::new(Tap { root: "/".into(), ..Tap::default() })), ..Checks::default() });
-    let output = Output { stdout: Captured::whole([printed, b"\nnot ok\n"].concat()), ..Output::default() };
+    let tap = Judge::Checks(Checks {
+        tap: Some(Box::new(Tap {
+            root: "/".into(),
+            ..Tap::default()
+        })),
+        ..Checks::default()
+    });
+    let output = Output {
+        stdout: Captured::whole([printed, b"\nnot ok\n"].concat()),
+        ..Output::default()
+    };
     assert_eq!(judge(&tap, &output, None).outcome, Outcome::Fail);
 
     let begin = b"Flotilla:Subtests:@\n";

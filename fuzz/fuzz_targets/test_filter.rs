@@ -11,11 +11,18 @@ fuzz_target!(|bytes: &[u8]| {
     match text.parse::<TestFilter>() {
         Ok(filter) => {
             let printed = filter.expr.to_string();
-            let again = printed.parse::<TestFilter>().expect("a printed expression can be read");
+            let again = printed
+                .parse::<TestFilter>()
+                .expect("a printed expression can be read");
             assert_eq!(again.expr.to_string(), printed);
             // Whatever is known of a test, there is an answer.
             assert!(filter.expr.selects(&|_| Some(true)).is_some());
         }
-        Err(error) => assert!(error.to_string().lines().any(|line| line.trim_end().ends_with('^'))),
+        Err(error) => assert!(
+            error
+                .to_string()
+                .lines()
+                .any(|line| line.trim_end().ends_with('^'))
+        ),
     }
 });

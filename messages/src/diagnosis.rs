@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::untrusted::untrusted_lines;
 
 /// The maximum length of [`Stacks`] text, in characters.
-pub const MAX_STACKS: usize = 32_000;
+pub const MAX_STACKS_CHARS: usize = 32_000;
 /// The maximum length of a [`SourceExcerpt`], in characters.
 pub const MAX_EXCERPT: usize = 2_000;
 
@@ -36,10 +36,10 @@ impl Diagnosis {
             source.text = untrusted_lines(&source.text, MAX_EXCERPT);
         }
         if let Some(stacks) = &mut self.stacks {
-            stacks.text = untrusted_lines(&stacks.text, MAX_STACKS);
+            stacks.text = untrusted_lines(&stacks.text, MAX_STACKS_CHARS);
         }
         if let Some(doubt) = &mut self.warm_doubt {
-            *doubt = untrusted_lines(&*doubt, MAX_STACKS);
+            *doubt = untrusted_lines(&*doubt, MAX_STACKS_CHARS);
         }
     }
 

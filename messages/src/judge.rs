@@ -44,7 +44,7 @@ pub enum Judge {
         expected: Option<String>,
         /// Inverts the result: for the `-fail-phase-reverse` half of a FAIL_PHASE_ONLY test, and
         /// for mozilla tests that must fail.
-        negative: bool,
+        inverted: bool,
         /// Whether stdout must report that an asynchronous test is complete (V8 11.8).
         must_complete: bool,
     },
@@ -56,7 +56,7 @@ pub enum Judge {
         /// Strings that stdout must not contain.
         forbidden: Vec<String>,
         /// Inverts the result: the test must fail.
-        negative: bool,
+        inverted: bool,
     },
     /// mkgrokdump: stdout must equal the lines of the expected file; builds that are not shipping
     /// builds may print anything.

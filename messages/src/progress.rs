@@ -22,7 +22,7 @@ pub struct Moment {
 struct Running {
     test: RunningTest,
     /// Whether it was already reported as slow.
-    slow: bool,
+    reported_slow: bool,
 }
 
 impl Running {
@@ -89,7 +89,7 @@ impl Progress {
                     *test,
                     Running {
                         test: running,
-                        slow: false,
+                        reported_slow: false,
                     },
                 );
             }
@@ -148,10 +148,10 @@ impl Progress {
         let slow = self
             .running
             .values_mut()
-            .filter(|running| !running.slow && running.is_slow(elapsed));
+            .filter(|running| !running.reported_slow && running.is_slow(elapsed));
         let mut slow: Vec<RunningTest> = slow
             .map(|running| {
-                running.slow = true;
+                running.reported_slow = true;
                 running.test.clone()
             })
             .collect();

@@ -50,7 +50,7 @@ pub struct BuildHeader {
     /// The selected variants, in the order they run.
     pub variants: Vec<String>,
     /// The version whose rules apply, such as `V8 9.2`, with `--report` or `--verbose`.
-    pub rules: Option<String>,
+    pub rules_version: Option<String>,
 }
 
 /// How many times each test runs.

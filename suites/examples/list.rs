@@ -61,14 +61,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             Judge::Lines(rules) => ("lines", json!(rules.comments)),
             Judge::Exception {
                 expected,
-                negative,
+                inverted,
                 must_complete,
-            } => ("exception", json!([expected, negative, must_complete])),
+            } => ("exception", json!([expected, inverted, must_complete])),
             Judge::Phrases {
                 required,
                 forbidden,
-                negative,
-            } => ("phrases", json!([required, forbidden, negative])),
+                inverted,
+            } => ("phrases", json!([required, forbidden, inverted])),
             Judge::GrokDump => ("grokdump", json!(null)),
             Judge::Allocations { required } => ("allocations", json!(required)),
             // No suite of V8's is judged so.

@@ -180,7 +180,7 @@ impl HistoryDb {
     pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
         let ordered = by_key(verdicts, |verdict| &verdict.id);
         self.database.write(|transaction| {
-            let configuration = configuration_id(transaction, &self.configuration)?;
+            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
             let sql = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
             let any_unrun: bool = transaction.query_row(sql, [configuration], |row| row.get(0))?;
             let mut delete_unrun =
@@ -230,7 +230,7 @@ impl HistoryDb {
     /// Atomically records that a run stopped at time `now`, before it reached these tests.
     pub fn write_unrun(&mut self, tests: &[UnrunTest], now: u64) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {
-            let configuration = configuration_id(transaction, &self.configuration)?;
+            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
             let mut write_test =
                 transaction.prepare("INSERT OR IGNORE INTO tests VALUES (?1, ?2, ?3)")?;
             let mut write_unrun =
@@ -246,7 +246,7 @@ impl HistoryDb {
     /// Marks the last results of the tests with these [keys](history_key) as expected.
     pub fn accept(&mut self, keys: &[u64]) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {
-            let configuration = configuration_id(transaction, &self.configuration)?;
+            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
             let mut update = transaction.prepare(
                 "UPDATE results SET as_expected = 1 WHERE configuration = ?1 AND test = ?2",
             )?;
@@ -261,7 +261,7 @@ impl HistoryDb {
     /// yet run.
     pub fn forget(&mut self, keys: &[u64], now: u64) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {
-            let configuration = configuration_id(transaction, &self.configuration)?;
+            let configuration = get_or_insert_configuration(transaction, &self.configuration)?;
             let mut delete = transaction
                 .prepare("DELETE FROM results WHERE configuration = ?1 AND test = ?2")?;
             let mut write_unrun =
@@ -344,7 +344,7 @@ fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
 
 /// Returns a configuration's ID, inserting the configuration if it is missing. The ID is not cached
 /// between transactions, because another run may prune the configuration.
-fn configuration_id(connection: &Connection, name: &str) -> rusqlite::Result<i64> {
+fn get_or_insert_configuration(connection: &Connection, name: &str) -> rusqlite::Result<i64> {
     let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
     connection.query_row(sql, [name], |row| row.get(0))
 }

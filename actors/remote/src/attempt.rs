@@ -108,7 +108,7 @@ impl Attempts {
         };
         let expected_bytes = expected.as_ref().ok().and_then(Option::as_deref);
         let run = async {
-            self.smoke_tests(&case, watch).await?;
+            self.run_smoke_tests_once(&case, watch).await?;
             self.judged(&case, &spec, expected_bytes, watch).await
         };
         match run.await {
@@ -125,7 +125,11 @@ impl Attempts {
     }
 
     /// Ensures that the test's engine has passed its smoke tests.
-    async fn smoke_tests(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
+    async fn run_smoke_tests_once(
+        &self,
+        case: &TestCase,
+        watch: &Watch<'_>,
+    ) -> Result<(), RemoteError> {
         for (smoke_test, passed) in self
             .planner
             .packet

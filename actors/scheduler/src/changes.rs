@@ -40,7 +40,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many inputs are checked per poll, round-robin. This takes a few milliseconds.
 const INPUTS_PER_POLL: usize = 4096;
 /// The time to pass to [`WatchedFile::has_changed`] when only the current content matters.
-const NOW: i64 = i64::MAX;
+const END_OF_TIME: i64 = i64::MAX;
 /// A test's start time is computed after it has been judged, so the real start may be up to this
 /// many nanoseconds earlier.
 const START_MARGIN: i64 = 1_000_000_000;
@@ -144,7 +144,9 @@ impl InputWatch {
             let Some(file) = engines.get(scanned.path.as_os_str()) else {
                 return true;
             };
-            if self.detect_engine_change(file, NOW) && file.original() != Some(scanned.digest) {
+            if self.detect_engine_change(file, END_OF_TIME)
+                && file.original() != Some(scanned.digest)
+            {
                 changed.insert(file.path().to_owned());
             }
             false
@@ -231,7 +233,7 @@ impl InputWatch {
             .as_ref()
             .and_then(|source_path| self.inputs.get()?.get(source_path));
         let source = source
-            .filter(|file| self.detect_input_change(file, NOW))
+            .filter(|file| self.detect_input_change(file, END_OF_TIME))
             .map(|file| self.name(file));
         let Some(case) = case else {
             return ChangedInputs {
@@ -261,7 +263,7 @@ impl InputWatch {
     /// Polls for changes that no local test would notice.
     fn poll(&self, turn: usize) {
         for file in self.engines.files(None) {
-            self.detect_engine_change(file, NOW);
+            self.detect_engine_change(file, END_OF_TIME);
         }
         for file in self
             .inputs
@@ -269,7 +271,7 @@ impl InputWatch {
             .into_iter()
             .flat_map(|inputs| inputs.part(turn, INPUTS_PER_POLL))
         {
-            self.detect_input_change(file, NOW);
+            self.detect_input_change(file, END_OF_TIME);
         }
     }
 

@@ -40,7 +40,7 @@ impl Retention {
         for found in FoundWorkspace::all(work) {
             let with_it = bytes.saturating_add(found.size());
             let why = if found
-                .used
+                .last_used
                 .elapsed()
                 .is_ok_and(|age| age > self.workspace_age)
             {

@@ -47,7 +47,7 @@ impl Access {
         Ok(Self {
             logins: home.path().join(LOGINS),
             key: random()?,
-            metrics: metrics_token_digest(home, token_file)?,
+            metrics: ensure_metrics_token(home, token_file)?,
         })
     }
 
@@ -98,7 +98,7 @@ impl Access {
 }
 
 /// Returns the digest of the `/metrics` token, creating its file if it is missing.
-pub fn metrics_token_digest(home: &Home, file: &Path) -> Result<Hash, CommandError> {
+pub fn ensure_metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     let path = home.path().join(file);
     // Tests run as the daemon's user, so file permissions do not stop them from reading a token in
     // a system directory. The daemon's home directory is safe, because it is always hidden from
@@ -186,7 +186,7 @@ pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let daemon = RunningDaemon::require(home)?;
     // This request prompts the neighbours to report, so that the page is complete when it opens.
     daemon.ask(async |client| Ok(client.activities().await?))?;
-    let mut server = page_address(home, &daemon)?;
+    let mut server = ensure_page_enabled(home, &daemon)?;
     if let Some(port) = args.port {
         server.set_port(port.get());
     }
@@ -222,7 +222,7 @@ fn browse(file: &Path) -> io::Result<()> {
 }
 
 /// Returns the address of the cluster page, enabling the page if necessary.
-fn page_address(home: &Home, daemon: &RunningDaemon) -> Result<SocketAddr, CommandError> {
+fn ensure_page_enabled(home: &Home, daemon: &RunningDaemon) -> Result<SocketAddr, CommandError> {
     const MAX_WAIT: Duration = Duration::from_secs(5);
     let published = || home.ports().map(|ports| ports?.web);
     if let Some(address) = published()? {

@@ -32,7 +32,7 @@ use crate::peerd::cluster::Cluster;
 use crate::peerd::config;
 use crate::peerd::error::{CommandError, ServeError};
 
-pub use access::metrics_token_digest;
+pub use access::ensure_metrics_token;
 pub use access::open_page;
 #[cfg(test)]
 pub use metrics::table_of_metrics;
@@ -139,7 +139,7 @@ async fn route(request: HttpRequest, site: Data<Site>) -> HttpResponse {
         return answer(StatusCode::SERVICE_UNAVAILABLE, TEXT)
             .body("peerd has too many open files.\n");
     };
-    connection.record_request();
+    connection.close_if_second_request();
     if !is_local_host(&value(&request, header::HOST)) {
         return answer(StatusCode::MISDIRECTED_REQUEST, TEXT)
             .body("Host must be 127.0.0.1, localhost or [::1].\n");
@@ -363,7 +363,7 @@ impl Connections {
 impl Connection {
     /// Records a request. A second request closes the connection, because the server would queue
     /// megabytes of them for a client that does not read.
-    pub fn record_request(&self) {
+    pub fn close_if_second_request(&self) {
         if self.has_request.swap(true, Ordering::Relaxed) {
             self.close();
         }

@@ -35,7 +35,9 @@ pub fn check_descriptors_to_start() -> Result<(), TooFewDescriptors> {
 pub fn local_slots(machines: &Machines) -> Result<usize, TooFewDescriptors> {
     match machines.local_jobs {
         Some(0) => Ok(0),
-        local => affordable(wanted_slots(local.or(machines.jobs))).map(NonZeroUsize::get),
+        local => {
+            raise_limit_or_reduce(wanted_slots(local.or(machines.jobs))).map(NonZeroUsize::get)
+        }
     }
 }
 
@@ -57,7 +59,7 @@ const FIXED_DESCRIPTORS: u64 = 64;
 ///
 /// # Errors
 /// [`TooFewDescriptors`] if there are too few even for one slot.
-fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
+fn raise_limit_or_reduce(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
     let available = allow_open_files(descriptors_for(jobs.get()));
     let affordable =
         usize::try_from(available.saturating_sub(FIXED_DESCRIPTORS) / DESCRIPTORS_PER_SLOT)

@@ -113,7 +113,7 @@ impl EngineArgs {
 }
 
 /// Probes a shell, and returns its host file.
-pub fn host_file(
+pub fn probe_host_file(
     shell: String,
     extra_flags: &[String],
     environment: &Environment,

@@ -18,7 +18,7 @@ use toml::Value;
 use walkdir::WalkDir;
 
 use super::error::CommandError;
-use super::host::{check_wpt, host_file};
+use super::host::{check_wpt, probe_host_file};
 use super::output::{create, print};
 use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{Args, from_matches};
@@ -254,7 +254,7 @@ impl Project {
         if !self.needs_host() || !is_there {
             return Ok(None);
         }
-        host_file(shell.display().to_string(), &self.extra_flags, environment).map(Some)
+        probe_host_file(shell.display().to_string(), &self.extra_flags, environment).map(Some)
     }
 
     /// Drops candidates from `shells` until the first one runs JavaScript, and returns its host
@@ -264,7 +264,7 @@ impl Project {
             let path = Path::new(".").join(shell).display().to_string();
             let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
             print(&format!("Trying {shell} on small scripts.\n"))?;
-            match host_file(path, &self.extra_flags, environment) {
+            match probe_host_file(path, &self.extra_flags, environment) {
                 Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
                 {
                     print(&format!(

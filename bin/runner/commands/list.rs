@@ -179,16 +179,16 @@ impl<'a> ListedJudge<'a> {
             },
             Judge::Exception {
                 expected,
-                negative,
+                inverted,
                 must_complete,
             } => Self {
                 exception: expected.as_deref(),
-                negative: Some(*negative),
+                negative: Some(*inverted),
                 r#async: Some(*must_complete),
                 ..plain("exception")
             },
-            Judge::Phrases { negative, .. } => Self {
-                negative: Some(*negative),
+            Judge::Phrases { inverted, .. } => Self {
+                negative: Some(*inverted),
                 ..plain("phrases")
             },
             Judge::GrokDump | Judge::PlausibleGrokDump => plain("mkgrokdump"),

@@ -39,7 +39,7 @@ pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, runnin
         "<the exception cannot be converted to a string>".into()
     });
     let own_stack = stack(ctx, exception);
-    let recorded_stack = host.last_thrown.frames_of(ctx, exception);
+    let recorded_stack = host.last_thrown.stack_of(ctx, exception);
     let position = own_stack
         .as_deref()
         .and_then(first_position)
@@ -50,14 +50,14 @@ pub fn uncaught<'js>(ctx: &Ctx<'js>, host: &Host, exception: &Value<'js>, runnin
     } else {
         None
     };
-    let source = position
+    let source_line = position
         .as_ref()
-        .and_then(|position| source_line(host, position));
+        .and_then(|position| read_source_line(host, position));
     host.output.write(&rendered(
         &text,
         position.as_ref(),
         running,
-        source.as_deref(),
+        source_line.as_deref(),
         stack.as_deref(),
     ));
     host.output.flush();
@@ -78,18 +78,18 @@ fn rendered(
     text: &str,
     position: Option<&Position>,
     running: &str,
-    source: Option<&str>,
+    source_line: Option<&str>,
     stack: Option<&str>,
 ) -> String {
     let mut report = match position {
         Some(Position { file, line, .. }) => format!("{file}:{line}: {text}\n"),
         None => format!("{running}:1: {text}\n"),
     };
-    if let (Some(source), Some(position)) = (source, position) {
+    if let (Some(source_line), Some(position)) = (source_line, position) {
         // Preserve tabs, so that the caret lines up regardless of the tab width.
-        let before = source.chars().take(position.column.saturating_sub(1));
+        let before = source_line.chars().take(position.column.saturating_sub(1));
         let indent: String = before.map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
-        report.push_str(&format!("{source}\n{indent}^\n"));
+        report.push_str(&format!("{source_line}\n{indent}^\n"));
     }
     if let Some(stack) = stack.map(str::trim_end).filter(|stack| !stack.is_empty()) {
         report.push_str(stack);
@@ -100,7 +100,7 @@ fn rendered(
 }
 
 /// The source line at this position, if the source can be read.
-fn source_line(host: &Host, position: &Position) -> Option<String> {
+fn read_source_line(host: &Host, position: &Position) -> Option<String> {
     let source = match position.file.as_str() {
         host::UNNAMED => host.code.borrow().clone(),
         file => host::read_source(Path::new(file)).ok()?,
@@ -145,9 +145,9 @@ pub struct LastThrown {
 
 impl LastThrown {
     /// Returns the stack trace of `value`, if it is the last thrown value.
-    fn frames_of<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> Option<String> {
-        let (thrown, frames) = self.other.borrow().clone()?;
-        (thrown.restore(ctx).ok()? == *value).then_some(frames)
+    fn stack_of<'js>(&self, ctx: &Ctx<'js>, value: &Value<'js>) -> Option<String> {
+        let (thrown, stack) = self.other.borrow().clone()?;
+        (thrown.restore(ctx).ok()? == *value).then_some(stack)
     }
 
     /// Whether `value` was thrown by the parser before the script ran, and not by `eval` or a
@@ -159,8 +159,8 @@ impl LastThrown {
             .is_some_and(|error| error == *value)
     }
 
-    fn note<'js>(&self, ctx: &Ctx<'js>, value: Value<'js>, frames: &str) {
-        *self.other.borrow_mut() = Some((Persistent::save(ctx, value), frames.to_owned()));
+    fn note<'js>(&self, ctx: &Ctx<'js>, value: Value<'js>, stack: &str) {
+        *self.other.borrow_mut() = Some((Persistent::save(ctx, value), stack.to_owned()));
     }
 }
 
@@ -182,12 +182,12 @@ pub fn install<'js>(ctx: &Ctx<'js>, last: Rc<LastThrown>) -> Result<()> {
         if !has_function(&frames) {
             *last.parse_error.borrow_mut() = Some(Persistent::save(&ctx, error.clone()));
         }
-        let frames = listed(&frames);
+        let stack = format_stack(&frames);
         let Some(object) = error.as_object().filter(|object| object.is_error()) else {
-            last.note(&ctx, error, &frames);
-            return format!("Error{frames}");
+            last.note(&ctx, error, &stack);
+            return format!("Error{stack}");
         };
-        format!("{}{frames}", headline(&ctx, object))
+        format!("{}{stack}", headline(&ctx, object))
     };
     let prepare = Function::new(ctx.clone(), prepare)?;
     ctx.globals()
@@ -216,10 +216,13 @@ fn headline<'js>(ctx: &Ctx<'js>, error: &Object<'js>) -> String {
 
 /// Formats one line per frame. After a stack overflow the frames' methods cannot be called, so the
 /// frames are omitted.
-fn listed(frames: &[Object<'_>]) -> String {
+fn format_stack(frames: &[Object<'_>]) -> String {
     let mut lines = String::new();
     if let Some(getters) = frames.first().and_then(|frame| Getters::new(frame).ok()) {
-        for line in frames.iter().map_while(|frame| getters.line(frame).ok()) {
+        for line in frames
+            .iter()
+            .map_while(|frame| getters.format_frame(frame).ok())
+        {
             lines.push_str("\n    at ");
             lines.push_str(&line);
         }
@@ -245,7 +248,7 @@ impl<'js> Getters<'js> {
         })
     }
 
-    fn line(&self, frame: &Object<'js>) -> Result<String> {
+    fn format_frame(&self, frame: &Object<'js>) -> Result<String> {
         let this = || (This(frame.clone()),);
         let function: Option<String> = self.function.call(this())?;
         let function = function.filter(|name| !name.is_empty() && name != "<eval>");

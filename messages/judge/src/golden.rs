@@ -123,7 +123,7 @@ struct ExpectedLines<'a> {
     comparison: Comparison<'a>,
     by_line: bool,
     /// The number of pending empty lines. Trailing empty lines are ignored when comparing by line.
-    empty: usize,
+    pending_empty_lines: usize,
 }
 
 impl<'a> ExpectedLines<'a> {
@@ -133,7 +133,7 @@ impl<'a> ExpectedLines<'a> {
         Self {
             comparison,
             by_line,
-            empty: 0,
+            pending_empty_lines: 0,
         }
     }
 
@@ -150,12 +150,12 @@ impl LineJudge for ExpectedLines<'_> {
         }
         let line = rstrip(line);
         if line.is_empty() {
-            self.empty += 1;
+            self.pending_empty_lines += 1;
             return;
         }
         // The pending empty lines turned out not to be trailing, so compare them now.
-        while self.empty > 0 && !self.comparison.differs() {
-            self.empty -= 1;
+        while self.pending_empty_lines > 0 && !self.comparison.differs() {
+            self.pending_empty_lines -= 1;
             self.compare(b"");
         }
         self.compare(line);

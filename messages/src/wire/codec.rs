@@ -222,7 +222,7 @@ mod tests {
             term_grace: Some(Duration::from_millis(100)),
             judge: Judge::Exception {
                 expected: Some("SyntaxError".into()),
-                negative: false,
+                inverted: false,
                 must_complete: false,
             },
             recipe: None,

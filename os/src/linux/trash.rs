@@ -23,7 +23,7 @@ pub const OPEN_DIRECTORY: OFlags = OFlags::RDONLY
 /// # Errors
 /// An I/O error. A missing directory is not an error.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
-    let directory = match open_directory(CWD, path.as_os_str().as_encoded_bytes()) {
+    let directory = match force_open_directory(CWD, path.as_os_str().as_encoded_bytes()) {
         Err(Errno::NOENT) => return Ok(()),
         opened => opened?,
     };
@@ -33,7 +33,7 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
 }
 
 /// Opens a directory in `parent`, first restoring its permission bits if its owner cannot read it.
-pub fn open_directory(parent: impl AsFd, name: &[u8]) -> Result<OwnedFd, Errno> {
+pub fn force_open_directory(parent: impl AsFd, name: &[u8]) -> Result<OwnedFd, Errno> {
     match fs::openat(&parent, name, OPEN_DIRECTORY, Mode::empty()) {
         Err(Errno::ACCESS) => {
             let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
@@ -118,7 +118,7 @@ impl Trash {
             Err(Errno::ISDIR | Errno::PERM) => {}
             removed => return removed,
         }
-        let inner = open_directory(&self.directory, name)?;
+        let inner = force_open_directory(&self.directory, name)?;
         set_directory_mode(&inner)?;
         for name in names(&inner)? {
             self.take(inner.as_fd(), &name)?;
@@ -128,7 +128,7 @@ impl Trash {
 
     fn take_directory(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {
         // Renaming a directory needs write permission on it.
-        set_directory_mode(open_directory(from, name)?)?;
+        set_directory_mode(force_open_directory(from, name)?)?;
         loop {
             let number = self.next.to_string();
             self.next += 1;
@@ -153,7 +153,7 @@ mod tests {
         // default.
         for _ in 0..3000 {
             fs::mkdirat(&directory, c"d", Mode::RWXU).unwrap();
-            let inner = open_directory(&directory, b"d").unwrap();
+            let inner = force_open_directory(&directory, b"d").unwrap();
             fs::fchmod(&directory, Mode::empty()).unwrap();
             directory = inner;
         }

@@ -25,7 +25,7 @@ const MEMINFO: &str = "/proc/meminfo";
 ///
 /// # Errors
 /// The information is unavailable.
-pub fn memory_in_use() -> io::Result<f64> {
+pub fn memory_in_use_percent() -> io::Result<f64> {
     if !cfg!(target_os = "linux") {
         return Err(io::Error::other("memory use can only be measured on Linux"));
     }

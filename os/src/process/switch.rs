@@ -44,7 +44,7 @@ struct SwitchState {
     /// The stage for all later leases.
     lasting: StopStage,
     /// The number of bytes in the pipe.
-    woken: usize,
+    pending_wakeups: usize,
 }
 
 impl StopSwitch {
@@ -131,18 +131,18 @@ impl StopSwitch {
         if stage > state.stage {
             state.stage = stage;
             if (&self.waking).write_all(&[0]).is_ok() {
-                state.woken += 1;
+                state.pending_wakeups += 1;
             }
         }
     }
 
     fn drain(&self, state: &mut SwitchState) {
-        while state.woken > 0 {
+        while state.pending_wakeups > 0 {
             // The bytes were written under the lock, so this cannot block.
             if (&self.waiting).read_exact(&mut [0]).is_err() {
                 break;
             }
-            state.woken -= 1;
+            state.pending_wakeups -= 1;
         }
     }
 

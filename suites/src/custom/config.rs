@@ -257,7 +257,7 @@ impl Config {
             .chain(&raw.setup)
             .chain(&raw.service)
             .chain(of_tests);
-        let operators = commands.flat_map(|command| operators(text, command));
+        let operators = commands.flat_map(|command| operator_warnings(text, command));
         let warnings = operators.map(|problem| {
             let Diagnostic { line, message, .. } = problem.located(path, text);
             format!("{}:{line}: {message}", path.display())
@@ -401,7 +401,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         .map(|path| parse_path(text, path, expected_placeholders));
     let stdin = stdin.transpose()?;
     if let Some(written) = &raw.command {
-        check_names_test(written, &command, stdin.as_ref(), key)?;
+        check_identifies_test(written, &command, stdin.as_ref(), key)?;
     }
     if let Some(factor) = raw
         .timeout_factor
@@ -508,7 +508,7 @@ pub fn judge_of_record(config: &Config, own: &toml::Table) -> Result<JudgeConfig
 
 /// Checks that the command or its standard input identifies the test. `key` is the placeholder that
 /// normally does so.
-fn check_names_test(
+fn check_identifies_test(
     written: &OneOrMany,
     command: &Template,
     stdin: Option<&Template>,
@@ -535,7 +535,7 @@ fn read_override(
     let mut command = None;
     if let Some(written) = &raw.command {
         let parsed = command.insert(parse_command(text, written, FILES_PLACEHOLDERS)?);
-        check_names_test(written, parsed, stdin, Placeholder::File)?;
+        check_identifies_test(written, parsed, stdin, Placeholder::File)?;
     } else if raw.replace.is_empty() {
         let message = "this table has no effect: set `command` or `replace`";
         return Err(Problem::in_value(table, message));
@@ -768,7 +768,7 @@ const OPERATORS: [&str; 11] = [
 ];
 
 /// Returns a warning, with its position, for each shell operator in a command.
-pub fn operators(text: &str, value: &OneOrMany) -> Vec<Problem> {
+pub fn operator_warnings(text: &str, value: &OneOrMany) -> Vec<Problem> {
     let mut found = Vec::new();
     for item in &value.texts {
         let whole = item.get_ref();

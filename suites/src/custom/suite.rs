@@ -207,7 +207,7 @@ impl CustomSuite {
 
     /// Returns the argument used to check that a program starts. For the engine this is an empty
     /// file, which is not safe to pass to an arbitrary program.
-    pub fn probe(&self, program: &Program) -> Option<&'static str> {
+    pub fn probe_argument(&self, program: &Program) -> Option<&'static str> {
         let is_shell = matches!(program, Program::Shell(path) if self.placeholder_values.shell.as_ref() == Some(path));
         if is_shell {
             Some(EMPTY_SCRIPT)
@@ -236,7 +236,7 @@ impl SuiteKind for Arc<CustomSuite> {
             omits_variant: self.run.rules.layout == Layout::Plain
                 && (!self.config.variants || self.run.variants.all.len() == 1),
             is_partial: self.is_partial,
-            skipped: self.run.build.skips_other_suites(),
+            skipped: self.run.build.why_other_suites_are_skipped(),
             // A `suite.toml` may redefine one of V8's suites, which may need external data.
             may_lack_data: true,
             ..SuiteInfo::default()
@@ -299,8 +299,8 @@ impl SuiteKind for Arc<CustomSuite> {
         self.check_portable()?;
         let engine = |program: &Program| Engine {
             program: program.clone(),
-            probe: self.probe(program),
-            is_main: self.probe(program).is_some()
+            probe: self.probe_argument(program),
+            is_main: self.probe_argument(program).is_some()
                 || self.commands().any(|command| command.starts(program)),
         };
         // A setup program that does not exist locally cannot be sent. Its tests report the error if

@@ -305,8 +305,8 @@ fn fill(pieces: &[TemplatePiece], values: &Values) -> Result<Arg, Placeholder> {
     })
 }
 
-/// The values of placeholders. In the values of a whole suite, those that only a test has are
-/// empty, which suffices to check the other placeholders.
+/// The values of placeholders. When they are built for a suite instead of a test, the per-test
+/// values are empty. That is enough to check that the suite's own placeholders have values.
 #[derive(Clone, Debug)]
 pub struct Values {
     /// The tree's root.

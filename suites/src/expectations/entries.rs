@@ -326,7 +326,7 @@ impl EntryFile {
             .map(|(entry, _)| entry);
         // An entry that holds for several variants is reported once.
         let once = unused.filter(|entry| seen.insert((entry.line, &entry.text)));
-        once.map(|entry| matches_nothing(&self.path, entry.line, &entry.text, &entry.condition))
+        once.map(|entry| no_match_message(&self.path, entry.line, &entry.text, &entry.condition))
             .collect()
     }
 
@@ -347,7 +347,7 @@ impl EntryFile {
 }
 
 /// Formats a message such as `test/s/s.status:3: 'a*' (ALWAYS) matches no test`.
-pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) -> String {
+pub fn no_match_message(file: &Path, line: usize, text: &str, condition: &str) -> String {
     let condition = if condition.is_empty() {
         String::new()
     } else {

@@ -75,7 +75,7 @@ impl StatusFile {
     }
 
     /// Returns the outcomes that one variant's rules add to [`Self::outcomes`].
-    pub fn outcomes_of_variant(&self, test: &str, variant: usize) -> Outcomes {
+    pub fn outcomes_added_by_variant(&self, test: &str, variant: usize) -> Outcomes {
         match self.certain.per_variant.get(variant) {
             Some(rules) => union(rules.matching(test)),
             None => Outcomes::default(),
@@ -369,11 +369,14 @@ mod tests {
         let text = "[['variant in (stress, jitless)', {'a': [SKIP], 'b': [PASS, ['variant == stress', FAIL]]}]]";
         let file = read(text);
         assert!(file.outcomes("a").is_empty());
-        assert_eq!(file.outcomes_of_variant("a", 0), Outcomes::SKIP);
-        assert_eq!(file.outcomes_of_variant("a", 1), Outcomes::SKIP);
-        assert!(file.outcomes_of_variant("a", 2).is_empty());
-        assert_eq!(file.outcomes_of_variant("b", 0).to_string(), "PASS, FAIL");
-        assert_eq!(file.outcomes_of_variant("b", 1).to_string(), "PASS");
+        assert_eq!(file.outcomes_added_by_variant("a", 0), Outcomes::SKIP);
+        assert_eq!(file.outcomes_added_by_variant("a", 1), Outcomes::SKIP);
+        assert!(file.outcomes_added_by_variant("a", 2).is_empty());
+        assert_eq!(
+            file.outcomes_added_by_variant("b", 0).to_string(),
+            "PASS, FAIL"
+        );
+        assert_eq!(file.outcomes_added_by_variant("b", 1).to_string(), "PASS");
         let default_only = try_read(text, &["default"]).unwrap();
         assert!(default_only.sources.is_empty());
     }

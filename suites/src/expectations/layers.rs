@@ -77,7 +77,7 @@ impl Expectations {
         variant: usize,
         strict: bool,
     ) -> Outcomes {
-        let of_variant = self.base.outcomes_of_variant(test.name, variant);
+        let of_variant = self.base.outcomes_added_by_variant(test.name, variant);
         if self.layers.is_empty() {
             return general | of_variant;
         }

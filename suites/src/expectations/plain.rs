@@ -408,7 +408,7 @@ impl ListLines {
     }
 
     /// Records that a test ran in a variant and mode.
-    pub fn ran(&mut self, test: &str, variant: &str, strict: bool) {
+    pub fn record_run(&mut self, test: &str, variant: &str, strict: bool) {
         for index in self.entries_of(test) {
             let entry = &self.file.entries[index];
             let is_covered = entry.covers(variant, strict);
@@ -433,7 +433,7 @@ impl ListLines {
     }
 
     /// Records that a test was skipped.
-    pub fn skipped(&mut self, test: &str) {
+    pub fn record_skip(&mut self, test: &str) {
         let entries = self.entries_of(test);
         self.untried.extend(entries);
     }
@@ -758,10 +758,10 @@ mod tests {
         let list = "s/ran FAIL\ns/ran (stress) FAIL\ns/ran strict CRASH\nz/a FAIL\n\
                     test/n/t.js CRASH\nn/m.mjs FAIL\nn/m.js FAIL\ns/gone FAIL\n";
         let mut lines = ListLines::read(list).unwrap();
-        lines.ran("s/ran", "default", false);
-        lines.ran("n/m.mjs", "default", false);
-        lines.skipped("z/a");
-        lines.skipped("n/t");
+        lines.record_run("s/ran", "default", false);
+        lines.record_run("n/m.mjs", "default", false);
+        lines.record_skip("z/a");
+        lines.record_skip("n/t");
         assert_eq!(lines.remaining(false), [2, 3, 4, 5].into());
         assert_eq!(lines.remaining(true), [2, 3, 4, 5, 7, 8].into());
     }

@@ -101,7 +101,7 @@ impl Reader<'_> {
         let unknown = match holds {
             Truth::Known(true) => None,
             Truth::Unknown(problem) => {
-                Some(self.not_understood(&problem, "the rules in this section may apply"))
+                Some(self.record_not_understood(&problem, "the rules in this section may apply"))
             }
             Truth::Known(false) | Truth::NeedsVariant => return Ok(()),
         };
@@ -117,7 +117,7 @@ impl Reader<'_> {
 
     /// Records an unsupported construct in a newer tree, ignoring duplicates. Returns the problem's
     /// message.
-    fn not_understood(&mut self, problem: &Problem, consequence: &str) -> String {
+    fn record_not_understood(&mut self, problem: &Problem, consequence: &str) -> String {
         let warning = format!(
             "{}:{}: {}: {consequence}",
             self.file.path.display(),
@@ -299,7 +299,8 @@ impl Reader<'_> {
                 }
             }
             Truth::Unknown(problem) => {
-                let unknown = self.not_understood(&problem, "the outcomes after it may apply");
+                let unknown =
+                    self.record_not_understood(&problem, "the outcomes after it may apply");
                 let mut uncertain = Parsed::default();
                 for outcome in outcomes {
                     self.outcome(outcome, &mut uncertain)?;
@@ -337,7 +338,8 @@ impl Reader<'_> {
             // contain conditions with missing brackets, which are not keywords in any version.
             _ if self.reading.variables.allows_unknown() && is_name(text) => {
                 let problem = outcome.problem(self.reading.unknown_word(text));
-                let unknown = self.not_understood(&problem, "it may affect the expected outcome");
+                let unknown =
+                    self.record_not_understood(&problem, "it may affect the expected outcome");
                 parsed.unknown.get_or_insert(unknown);
             }
             _ => {

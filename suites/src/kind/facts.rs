@@ -339,7 +339,7 @@ pub struct Build {
 
 impl Build {
     /// Returns the reason if the build can only run the suites from its checkout.
-    pub fn skips_other_suites(&self) -> Option<&'static str> {
+    pub fn why_other_suites_are_skipped(&self) -> Option<&'static str> {
         let reason = "predictable builds can only check V8's own tests";
         self.is_predictable.then_some(reason)
     }

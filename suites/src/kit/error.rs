@@ -209,7 +209,7 @@ pub enum OpenError {
     /// No build has the requested architecture and mode, or several builds exist and none was
     /// chosen.
     #[error("{reason} in {}{}", .outdir.display(), builds(.found))]
-    NoBuildOf {
+    NoUniqueBuild {
         /// The problem.
         reason: String,
         /// The directory that contains the builds.
@@ -332,7 +332,7 @@ impl OpenError {
             | Self::NoCheckout { .. }
             | Self::Format(_)
             | Self::Host(HostError::Probe { .. })
-            | Self::NoBuildOf { .. }
+            | Self::NoUniqueBuild { .. }
             | Self::Read(_) => ExitCode::Broken,
         }
     }
@@ -526,7 +526,8 @@ pub enum HostError {
 /// test262 on SHELL: ".
 #[derive(Debug, thiserror::Error)]
 pub enum ProbeError {
-    /// The shell crashes or hangs on a check's script. Contains the verb and the script.
+    /// The shell crashes or hangs on a probe's script. The fields are what the shell does, such as
+    /// `hangs`, and the script's source.
     #[error("it {0} on this script: {1}")]
     Breaks(&'static str, &'static str),
     /// The built-in shell is not probed.

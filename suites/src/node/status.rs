@@ -11,7 +11,7 @@ use flotilla_messages::nearest::{hint, nearest};
 
 use super::expression::{StatusExpr, StatusScope};
 use super::testcfg::NodeTest;
-use crate::expectations::entries::matches_nothing;
+use crate::expectations::entries::no_match_message;
 use crate::expectations::{Outcomes, SourceRule, StatusFile};
 use crate::syntax::python::{Diagnostic, Problem};
 
@@ -232,7 +232,7 @@ impl RuleTarget<'_> {
                 if matches_suite || *file == self.file {
                     status
                         .warnings
-                        .push(matches_nothing(file, rule.line, &rule.text, condition));
+                        .push(no_match_message(file, rule.line, &rule.text, condition));
                 }
                 continue;
             }

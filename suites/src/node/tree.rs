@@ -47,7 +47,7 @@ impl NodeTree {
         let tests = &run.options.tests;
         let runs_default = tests.is_empty() || tests.iter().any(|test| test == DEFAULT);
         if unknown_runner.is_some() && runs_default {
-            query_default_suites(&mut run);
+            adopt_upstream_default_suites(&mut run);
         }
         Ok(Self {
             run: Arc::new(run),
@@ -289,7 +289,7 @@ fn unknown_runner(root: &ReadRoot) -> Option<&'static str> {
 
 /// Replaces the default suites inferred from the upstream runner's source with those that it
 /// reports.
-fn query_default_suites(run: &mut RunFacts) {
+fn adopt_upstream_default_suites(run: &mut RunFacts) {
     let mut all = suites(run.root(), &run.test_root);
     let upstream_defaults = match upstream_listing::default_suites(run, &all) {
         Ok(upstream_defaults) => upstream_defaults,

@@ -70,8 +70,8 @@ impl Description {
         let needs_no_engine = options.shell == Shell::FromTree && project.has_only_custom_suites();
         Self {
             has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
-            // The directory may be just where a build was expected, and writing a record must not
-            // create it.
+            // The directory may not exist. Run records are written into it, which would create it,
+            // so report `None` in that case.
             build_dir: build.dir.clone().filter(|dir| dir.is_dir()),
             arch: build.arch.clone(),
             mode: build.mode.label().into(),

@@ -96,7 +96,7 @@ impl Products {
             });
         }
         if count > 1 {
-            let labels = labels(&trees);
+            let labels = product_names(&trees);
             for (number, (tree, label)) in trees.iter_mut().zip(&labels).enumerate() {
                 if labels[..number].contains(label) {
                     return Err(ProductsError::Twice(label.clone()));
@@ -636,7 +636,7 @@ impl Cases for Products {
 
 /// Returns the names of the builds: architecture and mode, plus the directory if those are not
 /// unique.
-fn labels(trees: &[Tree]) -> Vec<String> {
+fn product_names(trees: &[Tree]) -> Vec<String> {
     let plain: Vec<String> = trees
         .iter()
         .map(|tree| tree.description().product())

@@ -54,7 +54,7 @@ pub struct InstanceProvenance {
 /// A rule that matches a test.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MatchedRule {
-    /// The rule, with the conditions that hold.
+    /// The rule's pattern and location, and the conditions of its section.
     pub rule: Cause,
     /// The rule's keywords, flags and settings.
     pub says: Vec<String>,
@@ -271,7 +271,7 @@ impl Explainer<'_> {
                 .key
                 .variant
                 .map(|variant| (variant, instance.key.strict));
-            // A test can be skipped because of its name, in which case the entry has no line.
+            // Entries with line 0 are not in the file: they are skips implied by the test's name.
             let mut entries: Vec<_> = layer
                 .matching(test, part)
                 .filter(|entry| entry.line > 0)

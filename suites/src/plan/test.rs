@@ -223,7 +223,7 @@ impl<'a> Test<'a> {
                 upstream_instances.is_empty() && status.outcomes(self.name).has(Outcomes::SKIP);
             let is_skipped = |variant| {
                 status
-                    .outcomes_of_variant(self.name, variant)
+                    .outcomes_added_by_variant(self.name, variant)
                     .has(Outcomes::SKIP)
             };
             instances.retain(|instance| {
@@ -286,7 +286,7 @@ impl<'a> Test<'a> {
     }
 
     /// Returns the instances to run, and records the skipped ones for the summary.
-    pub fn entries(self) -> Vec<Entry> {
+    pub fn entries_noting_skips(self) -> Vec<Entry> {
         // Check the status first, so that the source of a test that a rule skips is never read.
         let unsupported = if self.is_excluded() {
             self.suite.info.skipped.map(String::from)
@@ -309,7 +309,7 @@ impl<'a> Test<'a> {
             && self.note_skipped(&[self.whole()])
             && let Some(reason) = unsupported
         {
-            self.tree.skipped.count_unsupported(reason);
+            self.tree.skipped.add_unsupported_test(reason);
         }
         Vec::new()
     }
@@ -382,7 +382,7 @@ impl Skipped {
     }
 
     /// Counts a test that the host or the build cannot run.
-    pub fn count_unsupported(&self, reason: String) {
+    pub fn add_unsupported_test(&self, reason: String) {
         *lock(&self.unsupported).entry(reason).or_default() += 1;
     }
 

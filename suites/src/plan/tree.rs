@@ -297,7 +297,7 @@ impl Tree {
 
 impl Cases for Tree {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        Box::new(self.tests().flat_map(Test::entries))
+        Box::new(self.tests().flat_map(Test::entries_noting_skips))
     }
 
     fn entries_named(&self, names: &HashSet<&str>) -> Vec<Entry> {

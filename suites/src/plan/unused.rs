@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::tree::{Suite, Tree};
-use crate::expectations::entries::matches_nothing;
+use crate::expectations::entries::no_match_message;
 use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
 
 /// The minimum number of entries for the selected suites that a file needs before a warning is
@@ -165,7 +165,7 @@ fn add_unused_rules(status: &StatusFile, names: &[String], unused: &mut Vec<Stri
         });
         // A rule that applies to several variants is reported once.
         if !used && seen.insert((rule.line, &rule.rule)) {
-            unused.push(matches_nothing(
+            unused.push(no_match_message(
                 &status.path,
                 rule.line,
                 &rule.rule,

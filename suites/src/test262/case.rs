@@ -52,7 +52,7 @@ pub struct TestSource {
     /// Whether the test needs a process to itself, and so cannot run warm.
     pub needs_process: bool,
     /// Whether the test expects a runtime error and contains code that can bypass an [`ErrorTag`].
-    pub bypasses_tag: bool,
+    pub may_bypass_tag: bool,
 }
 
 /// Why the test in a file cannot run.
@@ -84,14 +84,14 @@ impl TestSource {
                 .warm
                 .as_ref()
                 .is_some_and(|warm| warm.requires_cold(name));
-        let bypasses_tag = matter.runtime_error().is_some() && ErrorTag::is_bypassed_by(text);
+        let may_bypass_tag = matter.runtime_error().is_some() && ErrorTag::may_be_bypassed_by(text);
         Self {
             matter,
             file,
             checkout: PathBuf::new(),
             imports: IMPORT_MARKERS.into_iter().any(mentions),
             needs_process,
-            bypasses_tag,
+            may_bypass_tag,
         }
     }
 
@@ -179,7 +179,7 @@ impl TestSource {
             return Err(UnprovableError::NoHarness);
         }
         match ErrorTag::new(kind, self.matter.has_flag("raw")) {
-            Some(error_tag) if !self.bypasses_tag => Ok(Some(error_tag)),
+            Some(error_tag) if !self.may_bypass_tag => Ok(Some(error_tag)),
             _ => Err(UnprovableError::Forgeable),
         }
     }
@@ -475,7 +475,7 @@ mod tests {
             checkout: PathBuf::new(),
             file: "test/a.js".into(),
             imports: false,
-            bypasses_tag: false,
+            may_bypass_tag: false,
             needs_process: false,
         }
     }

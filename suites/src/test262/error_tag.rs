@@ -94,7 +94,7 @@ impl ErrorTag {
     /// Returns whether the test with this source could bypass a tag. A tag is reliable only if the
     /// test catches and imports nothing, stays in its realm, and mentions errors only to throw a
     /// new one.
-    pub fn is_bypassed_by(source: &[u8]) -> bool {
+    pub fn may_be_bypassed_by(source: &[u8]) -> bool {
         let mut found = ERROR_HANDLING.captures_iter(source);
         found.any(|groups| groups.name("handles").is_some())
     }
@@ -142,7 +142,7 @@ mod tests {
             "import './forges_FIXTURE.js';",
             "// a comment ends\rprint(new TypeError()); throw 1;",
         ] {
-            assert!(ErrorTag::is_bypassed_by(code.as_bytes()), "{code}");
+            assert!(ErrorTag::may_be_bypassed_by(code.as_bytes()), "{code}");
         }
     }
 
@@ -153,7 +153,7 @@ mod tests {
             "if (x) { throw new Test262Error('no TypeError (yet)' + x) }",
             "throw new EvalError();",
         ] {
-            assert!(!ErrorTag::is_bypassed_by(code.as_bytes()), "{code}");
+            assert!(!ErrorTag::may_be_bypassed_by(code.as_bytes()), "{code}");
         }
     }
 }

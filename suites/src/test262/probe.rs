@@ -663,7 +663,7 @@ impl ShellProbe {
         // Some checks throw objects that only look like errors, so their source would be flagged as
         // able to bypass the error tag. None of them does.
         let source = TestSource {
-            bypasses_tag: false,
+            may_bypass_tag: false,
             ..TestSource::new(host, name, file, matter, &text)
         };
         Ok((root, source))

@@ -77,7 +77,7 @@ impl SuiteKind for Arc<Test262Suite> {
             directories: vec![self.run.root().join(&self.checkout)],
             options: [keys::<Test262Options>(), vec!["host".into()]].concat(),
             smoke_tests: self.smoke_tests(),
-            skipped: self.run.build.skips_other_suites(),
+            skipped: self.run.build.why_other_suites_are_skipped(),
             // The tests quote the specification and each other, while their paths say exactly what
             // they test.
             has_similar_sources: true,

@@ -228,7 +228,7 @@ fn remove_ignored(flags: &mut Vec<Cow<'_, str>>, rules: Contradictions) {
     }
     let ends_check = |flag: &Cow<'_, str>| match &**flag {
         "--fuzzing" => true,
-        "--noabort-on-contradictory-flags" => rules.no_abort_switch,
+        "--noabort-on-contradictory-flags" => rules.honours_no_abort_flag,
         "--flag-processing-mode=ignore-contradictions" => rules.processing_mode_switch,
         _ => false,
     };

@@ -71,7 +71,7 @@ impl SuiteKind for Arc<WptSuite> {
             options: vec!["host".into(), "wptreport".into()],
             smoke_tests: vec![smoke_test(self)],
             keeps_lang: true,
-            skipped: self.run.build.skips_other_suites(),
+            skipped: self.run.build.why_other_suites_are_skipped(),
             instances_depend_on_source: true,
             allows_many_failures: true,
             scoring: Some(Scoring::BySubtest),

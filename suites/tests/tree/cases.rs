@@ -257,9 +257,9 @@ fn test262_runs_in_both_modes_as_its_frontmatter_says() {
             "default-strict-0-fail-phase-reverse"
         ]
     );
-    let negative = |case: &TestCase| matches!(case.judge, Judge::Exception { negative: true, .. });
+    let inverted = |case: &TestCase| matches!(case.judge, Judge::Exception { inverted: true, .. });
     assert_eq!(
-        phase.iter().map(negative).collect::<Vec<_>>(),
+        phase.iter().map(inverted).collect::<Vec<_>>(),
         [false, false, false, true]
     );
     let adapts = |case: &TestCase| {

@@ -383,7 +383,7 @@ fn several_builds_need_a_choice() {
         &["x64.release", "ia32.debug"],
     );
     let error = Tree::open(options(&root, &["mjsunit"])).unwrap_err();
-    assert!(matches!(error, OpenError::NoBuildOf { .. }), "{error}");
+    assert!(matches!(error, OpenError::NoUniqueBuild { .. }), "{error}");
     assert!(
         error
             .to_string()

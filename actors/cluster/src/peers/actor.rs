@@ -176,7 +176,12 @@ impl Peers {
 
     /// Periodically checks whether peers would save time, and starts using them as soon as they
     /// would. `join` caches the expected join time after it is first read.
-    fn estimate(&self, started: Instant, join: Option<Duration>, context: &mut Context<Self>) {
+    fn begin_when_worthwhile(
+        &self,
+        started: Instant,
+        join: Option<Duration>,
+        context: &mut Context<Self>,
+    ) {
         run_later(context, ESTIMATE_EVERY, move |this, context| {
             let join = join.unwrap_or_else(|| this.join_time().expected());
             let asked = this.scheduler.send(TimeLeft).into_actor(this);
@@ -191,7 +196,7 @@ impl Peers {
                     );
                     this.begin(context);
                 } else {
-                    this.estimate(started, Some(join), context);
+                    this.begin_when_worthwhile(started, Some(join), context);
                 }
             }));
         });
@@ -515,7 +520,7 @@ impl Actor for Peers {
                 self.report_all_idle(
                     "the run was too short to benefit from it (--network-min-seconds 0 uses peers immediately)",
                 );
-                self.estimate(reactor_now(), None, context);
+                self.begin_when_worthwhile(reactor_now(), None, context);
             }
         }
     }

@@ -388,7 +388,7 @@ impl PeersCore {
                     self.add(target);
                 }
                 self.dial_reserve(0, effects);
-                self.check_peers_remaining(effects);
+                self.report_remaining_peers(effects);
             }
             Input::Wanted(peers) => self.wanted(peers, effects),
             // Too late: the run is already ending for lack of peers.
@@ -397,7 +397,7 @@ impl PeersCore {
             Input::Tick => self.tick(now, effects),
             Input::Usable(target) => {
                 self.usable(target, effects);
-                self.check_peers_remaining(effects);
+                self.report_remaining_peers(effects);
             }
             Input::Unusable(why) => {
                 self.awaits_workers = false;
@@ -407,7 +407,7 @@ impl PeersCore {
                     )));
                 }
                 self.reasons.push(why);
-                self.check_peers_remaining(effects);
+                self.report_remaining_peers(effects);
             }
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
             Input::Connected(peer) => {
@@ -446,7 +446,7 @@ impl PeersCore {
         // The scheduler holds results back while a peer is joining, so notify it as soon as no peer
         // is joining any more.
         if self.candidates.joining && !self.over && !self.none_left {
-            self.check_peers_remaining(effects);
+            self.report_remaining_peers(effects);
         }
     }
 
@@ -548,7 +548,7 @@ impl PeersCore {
         self.awaits_workers = true;
         self.awaiting_workers_since = None;
         self.dial_reserve(0, effects);
-        self.check_peers_remaining(effects);
+        self.report_remaining_peers(effects);
     }
 
     /// Stops waiting for workers if the run has had no executor for too long.
@@ -565,13 +565,13 @@ impl PeersCore {
             self.reasons.push(format!(
                 "no worker has connected for {seconds} s (--infra-wait)"
             ));
-            self.check_peers_remaining(effects);
+            self.report_remaining_peers(effects);
         }
     }
 
     fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
         self.dial_reserve(peers, effects);
-        self.check_peers_remaining(effects);
+        self.report_remaining_peers(effects);
         if peers == 0 && self.has_reserve() && !self.reserve_reported {
             self.reserve_reported = true;
             let left = self.in_state(PeerState::Reserve).count();
@@ -715,14 +715,14 @@ impl PeersCore {
             effects.extend(peer.release("it is excluded from the run"));
             self.reasons
                 .push(format!("{} is excluded from the run", peer.target.name));
-            self.check_peers_remaining(effects);
+            self.report_remaining_peers(effects);
             return;
         };
         let reason = reason.clone();
         peer.state = PeerState::Pausing;
         self.redial_or_give_up(now, number, &end, key.is_some(), reason, effects);
         self.dial_reserve(0, effects);
-        self.check_peers_remaining(effects);
+        self.report_remaining_peers(effects);
         if active_peers > 0 && self.need(now).is_urgent() && !self.none_left {
             let seconds = self.wait.as_secs();
             effects.push(Effect::Notice(format!(
@@ -862,7 +862,7 @@ impl PeersCore {
                 _ => {}
             }
         }
-        self.check_peers_remaining(effects);
+        self.report_remaining_peers(effects);
     }
 
     /// Whether a peer that is being dialled is likely to join soon, and for the first time.
@@ -885,7 +885,7 @@ impl PeersCore {
 
     /// If the run depends on peers, tells the scheduler how many might still run tests, or that
     /// none is left.
-    fn check_peers_remaining(&mut self, effects: &mut Vec<Effect>) {
+    fn report_remaining_peers(&mut self, effects: &mut Vec<Effect>) {
         if !self.needs_peers {
             return;
         }

@@ -65,7 +65,9 @@ pub fn view(
             None
         },
         chain: chain.to_vec(),
-        trusts_me: trusts_me(record, trust_status).unwrap_or_default().to_vec(),
+        trusts_me: trust_chain_to_me(record, trust_status)
+            .unwrap_or_default()
+            .to_vec(),
         barred: trust_status.is_some_and(|trust_status| trust_status.barred),
         revocation: trust_status.and_then(|trust_status| revocation(trust_status, from)),
         heard: heard.map(|heard| u64::try_from(heard.as_millis()).unwrap_or(u64::MAX)),
@@ -100,7 +102,7 @@ fn revocation(trust_status: &TrustStatus, from: Viewpoint<'_>) -> Option<String>
 }
 
 /// Returns the chain by which the peer trusts this machine, as far as is known.
-fn trusts_me<'a>(
+fn trust_chain_to_me<'a>(
     record: &PeerRecord,
     trust_status: Option<&'a TrustStatus>,
 ) -> Option<&'a [Fingerprint]> {
@@ -153,7 +155,7 @@ fn unusable(
     match (&record.link, &record.gone) {
         (Some(LinkView::Up { suspected: true }), _) => without_remedy("not responding"),
         (Some(LinkView::Spare), _)
-            if !record.has_accepted() && trusts_me(record, trust_status).is_none() =>
+            if !record.has_accepted() && trust_chain_to_me(record, trust_status).is_none() =>
         {
             without_remedy("not known to trust this machine")
         }

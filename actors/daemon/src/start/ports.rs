@@ -151,7 +151,7 @@ impl Ports {
     ) -> Result<Listeners, StartError> {
         // The pipes and directories of a job take about as many descriptors as a slot.
         let slots = settings.slots.max(settings.work_settings.clients.get());
-        let quotas = PortQuotas::fit_to_file_limit(settings.quotas, slots);
+        let quotas = PortQuotas::raise_file_limit_and_fit(settings.quotas, slots);
         let mut listeners = Listeners {
             status: listen_tcp(
                 &self.status,
@@ -220,7 +220,7 @@ struct PortQuotas {
 impl PortQuotas {
     /// Raises this process's soft limit of open files as far as needed and allowed, and returns the
     /// quotas that fit.
-    fn fit_to_file_limit(network: Quotas, slots: u16) -> Self {
+    fn raise_file_limit_and_fit(network: Quotas, slots: u16) -> Self {
         let wanted = Self {
             network,
             local: LOCAL_QUOTAS,

@@ -43,7 +43,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
 /// How often a fetch checks its timeouts.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// A piece is passed to the link only when at most this many bytes are queued for sending.
-const MAX_UNSENT: usize = 2 << 20;
+const MAX_UNSENT_BYTES: usize = 2 << 20;
 /// The maximum number of peers served concurrently.
 pub const MAX_SERVED: usize = 4;
 
@@ -340,7 +340,7 @@ async fn send_blobs(
                 .await?;
             let BlobPiece { pack, next: after } = cut.ok_or(ServeError::Unknown(digest))?;
             // If the link has ended instead, sending fails below.
-            if timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MAX_UNSENT)))
+            if timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MAX_UNSENT_BYTES)))
                 .await
                 .is_err()
             {

@@ -261,7 +261,7 @@ impl StoreJob {
 impl InputStore {
     /// Returns the blob store. The first call opens it, and removes temporary files that an earlier
     /// process left behind.
-    fn store(&mut self) -> Result<&mut BlobStore, StoreError> {
+    fn get_or_open_store(&mut self) -> Result<&mut BlobStore, StoreError> {
         if self.store.is_none() {
             let store = BlobStore::open(&self.settings.blobs, self.settings.limit)?;
             remove(&self.settings.work.join("tmp"));
@@ -309,7 +309,7 @@ impl InputStore {
         root: Digest,
         offers_all: bool,
     ) -> Result<MissingInputs, StoreError> {
-        let is_empty = self.store()?.usage().used == 0 && self.jobs.is_empty();
+        let is_empty = self.get_or_open_store()?.usage().used == 0 && self.jobs.is_empty();
         if !self.jobs.contains_key(&id) {
             self.begin_job(id, client, root);
         }
@@ -610,7 +610,9 @@ impl InputStore {
         }
         let mut packer = Packer::new()?;
         let room = packer.room().unwrap_or(0);
-        let Some(Piece { bytes, total }) = self.store()?.piece(&digest, offset, room)? else {
+        let Some(Piece { bytes, total }) =
+            self.get_or_open_store()?.piece(&digest, offset, room)?
+        else {
             return Ok(None);
         };
         let end = offset + bytes.len() as u64;
@@ -683,7 +685,7 @@ impl InputStore {
     /// store is closed again afterwards, since its index uses memory.
     pub fn sweep_all(&mut self) {
         let opens_temporarily = self.store.is_none() && self.settings.blobs.exists();
-        if opens_temporarily && let Err(error) = self.store() {
+        if opens_temporarily && let Err(error) = self.get_or_open_store() {
             log::warn!(target: "work", "{error}");
         }
         self.sweep();

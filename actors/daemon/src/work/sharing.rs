@@ -182,7 +182,7 @@ impl Sharing {
                     .map(|link| (*link, Allotment::Share(share))),
             );
         }
-        for (party, lease) in self.permit_queue.permit().into_iter().rev() {
+        for (party, lease) in self.permit_queue.grant_available().into_iter().rev() {
             if let Party::Client(link) = party
                 && let Some(job) = self.jobs.get_mut(&link)
             {
@@ -359,7 +359,7 @@ impl PermitQueue {
     }
 
     /// Grants all permits that have become available, and returns the tests that received one.
-    fn permit(&mut self) -> Vec<(Party, u64)> {
+    fn grant_available(&mut self) -> Vec<(Party, u64)> {
         let mut heavy = 0;
         let mut max_allowed = u16::MAX;
         let mut groups = BTreeSet::new();

@@ -231,7 +231,7 @@ fn is_readable(file: &Path, confinement: &Confinement) -> bool {
 
 /// Returns the worker id saved in this partition of the store. The id outlives the worker, so that
 /// a run recognises a dismissed worker after it restarts.
-fn persistent_id(partition: &Path) -> String {
+fn read_or_create_id(partition: &Path) -> String {
     let path = partition.join("id");
     let known = std::fs::read_to_string(&path).unwrap_or_default();
     // The id includes the host name, because the store may have been copied to another machine.
@@ -339,7 +339,7 @@ impl WorkPort {
                 let id = joining
                     .id
                     .clone()
-                    .unwrap_or_else(|| persistent_id(partition));
+                    .unwrap_or_else(|| read_or_create_id(partition));
                 return joining.serve(&id, self).await;
             }
         };

@@ -228,7 +228,7 @@ impl Control {
 
     /// Kills persistent processes and any processes that outlived their tests. No test may be
     /// running. Returns whether all of them are gone.
-    pub fn end_orphans(&self) -> bool {
+    pub fn end_all_processes(&self) -> bool {
         self.end_persistent_processes();
         self.setup.orphans.as_ref().is_none_or(Orphans::end_all)
     }

@@ -40,7 +40,7 @@ pub use self::control::{Control, LeasedTest, QueuedTest};
 pub use self::debugging::{DebuggingError, debug};
 pub use self::evidence::{ExpectedFileError, RunEvidence, expected_output};
 pub use self::launch::{LaunchSite, TestLaunch};
-pub use self::permits::{Permit, Permits};
+pub use self::permits::{PermitClaim, Permits};
 pub use self::prerequisites::{SetupError, smoke_test_failure};
 pub use self::runner::{EventSink, ProcessRunner};
 pub use self::scratch_dir::{NAME as COMPILED_NAME, ScratchDir, read_tree_file};

@@ -36,7 +36,7 @@ impl PermitsState {
 
 /// One test's request for a permit. Dropping it releases the permit to the next test.
 #[derive(Debug)]
-pub struct Permit {
+pub struct PermitClaim {
     permits: Arc<Permits>,
     number: u64,
 }
@@ -55,14 +55,14 @@ impl Permits {
 
     /// Requests a permit for a test, or returns `None` if it needs none. `isolated` means that the
     /// test runs in a private network namespace.
-    pub fn claim(self: &Arc<Self>, case: &TestCase, isolated: bool) -> Option<Permit> {
+    pub fn claim(self: &Arc<Self>, case: &TestCase, isolated: bool) -> Option<PermitClaim> {
         let exclusion = Exclusion::from_case(case, self.max_heavy, isolated)?;
         let mut state = self.state();
         state.last_number += 1;
         let number = state.last_number;
         state.claimed.insert(number, exclusion);
         self.changed.notify_one();
-        Some(Permit {
+        Some(PermitClaim {
             permits: Arc::clone(self),
             number,
         })
@@ -100,7 +100,7 @@ impl Permits {
     }
 }
 
-impl Permit {
+impl PermitClaim {
     /// Blocks for up to `timeout` until the test may run. Returns whether it may.
     pub fn wait(&self, timeout: Duration) -> bool {
         let waited =
@@ -116,7 +116,7 @@ impl Permit {
     }
 }
 
-impl Drop for Permit {
+impl Drop for PermitClaim {
     fn drop(&mut self) {
         self.permits.state().claimed.remove(&self.number);
         self.permits.changed.notify_one();

@@ -33,7 +33,8 @@ const LIMITS: Limits = Limits {
     abort: false,
     cap: 16 << 10,
 };
-/// The lease ID in the marker of a service's processes. Never used by a test.
+/// Every process is marked with the ID of its lease. Services have no lease, so they use this ID,
+/// which no test gets.
 const LEASE: LeaseId = LeaseId(u64::MAX);
 
 /// Why the tests of a service have no verdict on this machine.
@@ -260,7 +261,7 @@ pub(super) struct Services {
 impl Services {
     /// Returns how to reach a service, starting it if necessary. Blocks while another thread starts
     /// it. Returns `None` if `switch` is raised in the meantime.
-    pub(super) fn access(
+    pub(super) fn ensure_started(
         &self,
         service: &Service,
         setup: &Setup,
@@ -278,8 +279,8 @@ impl Services {
     }
 
     /// Checks that a service still responds, which shows that it was available to the test that
-    /// just finished.
-    pub(super) fn check(&self, service: &Service) -> Result<(), ServiceError> {
+    /// just finished. If it doesn't, stops it for the rest of the run.
+    pub(super) fn check_or_stop(&self, service: &Service) -> Result<(), ServiceError> {
         let state = self.states.cell(service);
         let ports = match &*lock(&state) {
             Some(ServiceState::Running(server)) => server.access.ports.clone(),

@@ -10,7 +10,7 @@ use std::fmt::{self, Write};
 use std::path::Path;
 use std::time::Instant;
 
-use flotilla_messages::diagnosis::MAX_STACKS;
+use flotilla_messages::diagnosis::MAX_STACKS_CHARS;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines, untrusted_text};
 use flotilla_messages::{Output, Stacks};
 use flotilla_os::process::{
@@ -272,7 +272,7 @@ fn os_args(args: &[&str]) -> Vec<OsString> {
 
 fn stacks(text: &str, has_frames: bool) -> Stacks {
     Stacks {
-        text: untrusted_lines(text.trim_end(), MAX_STACKS),
+        text: untrusted_lines(text.trim_end(), MAX_STACKS_CHARS),
         has_frames,
     }
 }

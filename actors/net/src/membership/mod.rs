@@ -53,9 +53,9 @@ const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum number of dials at a time: a flood of identities must not become a flood of connections.
 const MAX_DIALS: usize = 16;
 /// The backoff after the first failed dial, doubled on each additional failure.
-const FIRST_RETRY: Duration = Duration::from_secs(5);
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Maximum backoff after a failed dial.
-const MAX_RETRY: Duration = Duration::from_secs(300);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 /// The delay before redialling after a lost link.
 const RELINK_DELAY: Duration = Duration::from_secs(1);
 
@@ -528,7 +528,7 @@ impl MembershipCore {
                 return;
             }
             let wait = if hopeless {
-                MAX_RETRY
+                MAX_RETRY_DELAY
             } else {
                 retry_delay(entry.failed_dials)
             };
@@ -647,9 +647,9 @@ impl MembershipCore {
 
 /// Returns the backoff after a failed dial, given the number of earlier failures.
 pub fn retry_delay(failures: u32) -> Duration {
-    FIRST_RETRY
+    FIRST_RETRY_DELAY
         .saturating_mul(1 << failures.min(10))
-        .min(MAX_RETRY)
+        .min(MAX_RETRY_DELAY)
 }
 
 /// Marks a peer as gone. Returns whether it was present.

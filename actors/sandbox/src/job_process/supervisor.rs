@@ -121,7 +121,7 @@ fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     setsid().doing("start a session")?;
     keep_child_status().doing("watch processes")?;
     set_child_subreaper(Some(getpid())).doing("adopt the processes of tests")?;
-    let mut result = watch(setup, orders);
+    let mut result = start_and_watch(setup, orders);
     kill_descendants();
     if let Some((cgroup, limits)) = setup.cgroup().zip(setup.limits.as_ref()) {
         if cgroup.ran_out_of_memory() {
@@ -135,7 +135,7 @@ fn supervise(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
 }
 
 /// Starts the job process, and waits for the first reason to end the job.
-fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
+fn start_and_watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     let mut limits = setup
         .limits
         .as_ref()

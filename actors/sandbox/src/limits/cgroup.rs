@@ -24,7 +24,7 @@ pub struct Cgroup(PathBuf);
 /// # Errors
 /// The cgroup lacks a controller, contains other processes, or is not writable. systemd's
 /// `Delegate=yes` provides a suitable one.
-pub fn delegated_cgroup() -> io::Result<Cgroup> {
+pub fn set_up_jobs_cgroup() -> io::Result<Cgroup> {
     let membership = fs::read_to_string("/proc/self/cgroup")?;
     Cgroup::take_over(Path::new("/sys/fs/cgroup"), &membership, std::process::id())
 }

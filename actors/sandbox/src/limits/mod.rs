@@ -15,7 +15,7 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, nice, setrlimit};
 use serde::{Deserialize, Serialize};
 
-pub use self::cgroup::{Cgroup, delegated_cgroup};
+pub use self::cgroup::{Cgroup, set_up_jobs_cgroup};
 pub(crate) use self::watch::{LimitExceeded, LimitWatch};
 use crate::confine::{ConfineError, Doing};
 
@@ -23,7 +23,7 @@ use crate::confine::{ConfineError, Doing};
 const NICE: i32 = 5;
 /// How much to raise the tests' OOM score (on a scale up to 1000), so that the kernel kills them
 /// before the daemon.
-const OOM_SCORE: i32 = 500;
+const OOM_SCORE_INCREASE: i32 = 500;
 /// The maximum number of open files of a process, unless the job process needs more for its slots.
 const DESCRIPTORS: u64 = 4096;
 const DESCRIPTORS_PER_SLOT: u64 = 16;
@@ -78,7 +78,12 @@ impl JobLimits {
             .ok()
             .and_then(|text| text.trim().parse().ok())
             .unwrap_or(0);
-        let _ = fs::write(FILE, (inherited.max(0) + OOM_SCORE).min(1000).to_string());
+        let _ = fs::write(
+            FILE,
+            (inherited.max(0) + OOM_SCORE_INCREASE)
+                .min(1000)
+                .to_string(),
+        );
     }
 
     /// Applies the setrlimit(2) limits to this process and its descendants. `has_user_namespace`

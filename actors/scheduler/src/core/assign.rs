@@ -122,7 +122,7 @@ impl SchedulerCore {
             }
         };
         if executor.is_local()
-            && let Some(local_limit) = self.failures.local_leases()
+            && let Some(local_limit) = self.failures.max_local_leases()
         {
             limit = limit.min(local_limit);
         }
@@ -204,7 +204,7 @@ impl SchedulerCore {
         let others_idle = || {
             executors
                 .iter()
-                .any(|(other, executor)| other != id && executor.is_idle())
+                .any(|(other, executor)| other != id && executor.has_free_slot())
         };
         // The longest tests go first, so each test already queued on the executor is at least as
         // long as the next one, and the wait is at least that length times the rounds ahead. With a
@@ -213,7 +213,8 @@ impl SchedulerCore {
         let may = |constraint: Constraint| {
             // A group's test cannot simply be stolen once it is queued on this executor, so leave
             // it to an idle executor if there is one.
-            let starts_soon = || constraint.group.is_none() || executor.is_idle() || !others_idle();
+            let starts_soon =
+                || constraint.group.is_none() || executor.has_free_slot() || !others_idle();
             executor.may_have(constraint, leases) && starts_soon()
         };
         self.table.next(may, max_seconds)

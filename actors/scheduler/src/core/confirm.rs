@@ -381,7 +381,7 @@ impl SchedulerCore {
         let timeout = took.unwrap_or_default().max(MAX_PROLONGATION)
             * (3 << confirmation.excluded.len().min(16));
         let is_other = |(id, other): (ExecutorId, &Executor)| {
-            id != executor && other.is_idle() && self.may_confirm(id, index)
+            id != executor && other.has_free_slot() && self.may_confirm(id, index)
         };
         if !self.executors.is_local(executor)
             && now.saturating_duration_since(leased.since) > timeout
@@ -473,7 +473,7 @@ impl SchedulerCore {
                 let record = self.trust.of(peer);
                 // Audits may be waiting for a peer that is known to pass tests, so requeue them
                 // after a peer's first confirmed pass.
-                self.confirmations.is_stale |= !record.has_passed() && result.is_pass();
+                self.confirmations.is_stale |= !record.has_confirmed_pass() && result.is_pass();
                 record.count_confirmed(result);
                 continue;
             }

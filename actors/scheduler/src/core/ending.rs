@@ -174,7 +174,7 @@ impl Failures {
 
     /// Returns how many leases this machine may hold without risking that a test starts after the
     /// limit is reached. `None` means unlimited.
-    pub(super) fn local_leases(&self) -> Option<usize> {
+    pub(super) fn max_local_leases(&self) -> Option<usize> {
         let failures = self.limit.failures?.get();
         let slots = self.limit.local_slots?.get();
         let left = usize::try_from(failures.saturating_sub(self.count)).unwrap_or(usize::MAX);
@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn no_test_waits_that_would_start_after_the_last_failure() {
         let leases =
-            |limit, failed| after(limit, false, &vec![(false, false); failed]).local_leases();
+            |limit, failed| after(limit, false, &vec![(false, false); failed]).max_local_leases();
         assert_eq!(
             (leases(9, 0), leases(9, 4), leases(9, 8), leases(0, 4)),
             (Some(9), Some(5), Some(2), None)

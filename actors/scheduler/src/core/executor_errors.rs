@@ -29,7 +29,7 @@ const MAX_EXECUTOR_ERRORS: u32 = 3;
 /// each peer is offered every one of these tests.
 const MAX_UNSENT: usize = 1000;
 /// How long results are held for a joining peer, which may never arrive.
-const MAX_JOINING: Duration = Duration::from_secs(30);
+const MAX_WAIT_FOR_JOINING: Duration = Duration::from_secs(30);
 
 impl SchedulerCore {
     /// Handles a test that an executor cannot run. If the executor is this machine, the test ends
@@ -311,7 +311,7 @@ impl Absences {
 
     /// Whether a peer is about to join, so that it is worth holding a result for it to confirm.
     pub(super) fn is_any_joining(&self, now: Instant) -> bool {
-        let is_recent = |since| now.saturating_duration_since(since) < MAX_JOINING;
+        let is_recent = |since| now.saturating_duration_since(since) < MAX_WAIT_FOR_JOINING;
         self.candidates.joining && self.since.is_some_and(is_recent)
     }
 

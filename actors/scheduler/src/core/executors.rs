@@ -283,7 +283,7 @@ impl Executor {
     }
 
     /// Whether the executor could start a test immediately.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(super) fn has_free_slot(&self) -> bool {
         self.accepts_any_lease() && self.live() < self.slots()
     }
 

@@ -58,7 +58,7 @@ impl SchedulerCore {
         let mut idle: Vec<Idle> = self
             .executors
             .iter()
-            .filter(|(_, executor)| executor.is_idle())
+            .filter(|(_, executor)| executor.has_free_slot())
             .map(|(id, executor)| (executor.slots() as f64 / executor.rate(now, typical), id))
             .collect();
         if idle.is_empty() {
@@ -91,7 +91,11 @@ impl SchedulerCore {
         let before = self.leases.last().0;
         // The fastest thieves choose first, and each takes tests until it is no longer idle.
         for &(length, thief) in idle {
-            while self.executors.get(thief).is_some_and(Executor::is_idle) {
+            while self
+                .executors
+                .get(thief)
+                .is_some_and(Executor::has_free_slot)
+            {
                 let Some((wait, victim)) = victims.pop() else {
                     return;
                 };
@@ -166,7 +170,10 @@ impl SchedulerCore {
             // Executors that earlier copies have filled are dropped from the front, so that they
             // are not searched again.
             while let [(_, first), rest @ ..] = still_idle
-                && !self.executors.get(*first).is_some_and(Executor::is_idle)
+                && !self
+                    .executors
+                    .get(*first)
+                    .is_some_and(Executor::has_free_slot)
             {
                 still_idle = rest;
             }
@@ -257,7 +264,7 @@ impl SchedulerCore {
                 return false;
             };
             let few = copies.len() < MAX_COPIES || executor.is_local();
-            few && !holders.contains(&id) && executor.is_idle() && self.may_run(id, index)
+            few && !holders.contains(&id) && executor.has_free_slot() && self.may_run(id, index)
         };
         idle.iter().map(|&(_, id)| id).find(may)
     }

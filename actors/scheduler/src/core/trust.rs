@@ -92,13 +92,13 @@ impl TrackRecord {
     }
 
     /// Whether a pass of the peer was confirmed since it was last overruled.
-    pub(super) fn has_passed(&self) -> bool {
+    pub(super) fn has_confirmed_pass(&self) -> bool {
         self.confirmed_passes > 0
     }
 
     /// Whether the peer has a confirmed pass and has never been overruled.
     pub(super) fn has_clean_record(&self) -> bool {
-        self.has_passed() && self.times_overruled == 0
+        self.has_confirmed_pass() && self.times_overruled == 0
     }
 
     pub(super) fn is_discredited(&self) -> bool {
@@ -109,7 +109,8 @@ impl TrackRecord {
     /// that fails everything is fast, and would otherwise consume the whole queue.
     pub(super) fn is_throttled(&self) -> bool {
         let confirmed = self.confirmed_unexpected + self.confirmed_skips;
-        self.open_others >= FIRST_CONFIRMED && (confirmed < FIRST_CONFIRMED || !self.has_passed())
+        self.open_others >= FIRST_CONFIRMED
+            && (confirmed < FIRST_CONFIRMED || !self.has_confirmed_pass())
     }
 
     /// Whether all of its unexpected results must be confirmed. Genuine failures do not prove that
@@ -153,8 +154,10 @@ impl Trust {
     /// Whether `auditor` may audit the verdicts of `peer`. A discredited peer must not be audited
     /// by an unproven one, which might also fail everything.
     pub(super) fn may_audit(&self, auditor: &str, peer: &str) -> bool {
-        let has_passed = self.get(auditor).is_some_and(TrackRecord::has_passed);
-        auditor != peer && (has_passed || !self.is_discredited(peer))
+        let has_confirmed_pass = self
+            .get(auditor)
+            .is_some_and(TrackRecord::has_confirmed_pass);
+        auditor != peer && (has_confirmed_pass || !self.is_discredited(peer))
     }
 
     /// Returns the peers that [were alone](TrackRecord::was_alone).

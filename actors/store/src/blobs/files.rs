@@ -102,7 +102,7 @@ pub(super) struct FoundPack {
     pub path: PathBuf,
     pub name: Digest,
     pub size: u64,
-    pub used: i64,
+    pub last_used: i64,
     /// The blobs in the pack; `None` if it is damaged.
     pub list: Option<BlobList>,
 }
@@ -120,7 +120,7 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<FoundPack>, DiskError> {
         };
         Ok(FoundPack {
             size: meta.size(),
-            used: FileStamp::from(&meta).modified,
+            last_used: FileStamp::from(&meta).modified,
             path,
             name,
             list,
@@ -186,9 +186,9 @@ pub(super) fn is_intact(dir: &Path, unit: Unit) -> io::Result<bool> {
 }
 
 /// Saves the time of the last use of a unit.
-pub(super) fn set_used(dir: &Path, unit: Unit, used: i64) {
+pub(super) fn set_used(dir: &Path, unit: Unit, last_used: i64) {
     let path = path(dir, unit);
-    let time = UNIX_EPOCH + Duration::from_nanos(used.try_into().unwrap_or(0));
+    let time = UNIX_EPOCH + Duration::from_nanos(last_used.try_into().unwrap_or(0));
     // Best-effort: a failure only makes eviction less accurate.
     if let Err(error) = File::open(&path).and_then(|file| file.set_modified(time)) {
         log::debug!("cannot record the use of {}: {error}", path.display());

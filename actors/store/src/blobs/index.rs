@@ -63,8 +63,8 @@ pub(super) struct BlobIndex {
 struct HeldUnit {
     /// The size of the file in bytes.
     size: u64,
-    used: i64,
-    /// Whether `used` has advanced since it was last saved as the file's mtime.
+    last_used: i64,
+    /// Whether `last_used` has advanced since it was last saved as the file's mtime.
     touched: bool,
     /// The blobs stored in this unit.
     blobs: Box<[Digest]>,
@@ -79,7 +79,7 @@ pub(super) struct BlobLocation {
     /// The blob's size in bytes.
     pub size: u64,
     /// When the blob was last used. Defaults to the time of its unit.
-    pub used: i64,
+    pub last_used: i64,
 }
 
 impl BlobIndex {
@@ -112,7 +112,7 @@ impl BlobIndex {
         unit: Unit,
         size: u64,
         blobs: impl IntoIterator<Item = (Digest, u64)>,
-        used: i64,
+        last_used: i64,
     ) -> bool {
         if self.held.contains_key(&unit) {
             return true;
@@ -121,7 +121,11 @@ impl BlobIndex {
         for (digest, size) in blobs {
             self.locations.entry(digest).or_insert_with(|| {
                 new.push(digest);
-                BlobLocation { unit, size, used }
+                BlobLocation {
+                    unit,
+                    size,
+                    last_used,
+                }
             });
         }
         if new.is_empty() {
@@ -137,7 +141,7 @@ impl BlobIndex {
             unit,
             HeldUnit {
                 size,
-                used,
+                last_used,
                 touched: false,
                 blobs: new.into(),
                 pinned,
@@ -145,7 +149,7 @@ impl BlobIndex {
         );
         self.taken += disk_usage(size);
         if pinned == 0 {
-            self.evictable.insert((used, unit));
+            self.evictable.insert((last_used, unit));
             self.evictable_bytes += disk_usage(size);
         }
         true
@@ -160,7 +164,7 @@ impl BlobIndex {
             self.locations.remove(digest);
         }
         self.taken -= disk_usage(held.size);
-        if self.evictable.remove(&(held.used, unit)) {
+        if self.evictable.remove(&(held.last_used, unit)) {
             self.evictable_bytes -= disk_usage(held.size);
         }
     }
@@ -175,15 +179,15 @@ impl BlobIndex {
         let Some(location) = self.locations.get_mut(digest) else {
             return false;
         };
-        location.used = location.used.max(now);
+        location.last_used = location.last_used.max(now);
         let unit = location.unit;
         if let Some(held) = self.held.get_mut(&unit)
-            && now > held.used
+            && now > held.last_used
         {
-            if self.evictable.remove(&(held.used, unit)) {
+            if self.evictable.remove(&(held.last_used, unit)) {
                 self.evictable.insert((now, unit));
             }
-            held.used = now;
+            held.last_used = now;
             held.touched = true;
         }
         true
@@ -195,7 +199,7 @@ impl BlobIndex {
         touched
             .map(|(unit, held)| {
                 held.touched = false;
-                (*unit, held.used)
+                (*unit, held.last_used)
             })
             .collect()
     }
@@ -263,7 +267,7 @@ impl BlobIndex {
                 continue;
             };
             held.pinned += 1;
-            if self.evictable.remove(&(held.used, unit)) {
+            if self.evictable.remove(&(held.last_used, unit)) {
                 self.evictable_bytes -= disk_usage(held.size);
             }
         }
@@ -290,7 +294,7 @@ impl BlobIndex {
             };
             held.pinned -= 1;
             if held.pinned == 0 {
-                self.evictable.insert((held.used, unit));
+                self.evictable.insert((held.last_used, unit));
                 self.evictable_bytes += disk_usage(held.size);
             }
         }
@@ -318,21 +322,21 @@ pub(super) fn day(time: i64) -> i64 {
 /// group fit into one pack, and none of them is pinned.
 pub(super) fn plan_compaction(index: &BlobIndex) -> impl Iterator<Item = Vec<Digest>> {
     let mut small: BTreeMap<i64, Vec<Digest>> = BTreeMap::new();
-    index.unpinned().filter_map(move |(used, unit)| {
+    index.unpinned().filter_map(move |(last_used, unit)| {
         let Unit::Pack(name) = unit else { return None };
         let mut all = 0;
         let mut stale = 0;
         for (_, blob) in index.blobs(unit) {
             let size = blob.size + PART_HEADER_SIZE as u64;
             all += size;
-            if day(blob.used) < day(used) {
+            if day(blob.last_used) < day(last_used) {
                 stale += size;
             }
         }
         if 2 * stale >= all {
             return Some(vec![name]);
         }
-        let group = small.entry(day(used)).or_default();
+        let group = small.entry(day(last_used)).or_default();
         if all <= MAX_SMALL_PACK {
             group.push(name);
         }
@@ -415,7 +419,7 @@ mod tests {
             Some(BlobLocation {
                 unit: pack,
                 size: 7,
-                used: 1
+                last_used: 1
             })
         );
         assert_eq!(index.reserve(2 * BLOCK), Err(Pinned(BLOCK)));
@@ -496,8 +500,8 @@ mod tests {
                             for unit in &evicted {
                                 prop_assert!(!is_pinned(&before[unit]));
                                 // No unit that stays and could have been evicted was used earlier.
-                                let used = before[unit].used;
-                                prop_assert!(index.evictable.iter().all(|(other, _)| *other >= used));
+                                let last_used = before[unit].last_used;
+                                prop_assert!(index.evictable.iter().all(|(other, _)| *other >= last_used));
                             }
                         }
                     }
@@ -524,7 +528,7 @@ mod tests {
                 prop_assert_eq!(index.reserved, reserved.iter().map(|size| disk_usage(*size)).sum::<u64>());
                 let evictable: BTreeSet<_> = index.held.iter()
                     .filter(|(_, held)| !is_pinned(held))
-                    .map(|(unit, held)| (held.used, *unit)).collect();
+                    .map(|(unit, held)| (held.last_used, *unit)).collect();
                 prop_assert_eq!(&index.evictable, &evictable);
                 let evictable_bytes: u64 = evictable.iter().map(|(_, unit)| disk_usage(index.held[unit].size)).sum();
                 prop_assert_eq!(index.evictable_bytes, evictable_bytes);
@@ -562,12 +566,12 @@ mod tests {
     #[test]
     fn only_small_packs_of_one_day_are_merged() {
         let mut index = BlobIndex::new(u64::MAX);
-        let mut add = |number, size, used| {
+        let mut add = |number, size, last_used| {
             index.insert(
                 Unit::Pack(digest(number)),
                 1,
                 [(digest(number), size)],
-                used,
+                last_used,
             );
             plan_compaction(&index).collect::<Vec<_>>()
         };

@@ -47,7 +47,7 @@ use self::index::{BlobIndex, BlobLocation, Pinned, Unit, day, plan_compaction};
 use crate::Findings;
 use crate::disk::{DirectoryLock, DiskError, create_directory, remove_file};
 
-/// An error storing or reading a blob. The store is left unchanged, and never holds a blob that
+/// An error storing or reading a blob. Even after an error, the store never holds a blob that
 /// does not match its digest.
 #[derive(Debug, thiserror::Error)]
 pub enum BlobError {
@@ -262,20 +262,20 @@ impl BlobStore {
             .into_par_iter()
             .map(|first| list_blobs(&dir, first))
             .collect::<Result<_, _>>()?;
-        for (digest, size, used) in found.into_iter().flatten() {
-            index.insert(Unit::Blob(digest), size, [(digest, size)], used);
+        for (digest, size, last_used) in found.into_iter().flatten() {
+            index.insert(Unit::Blob(digest), size, [(digest, size)], last_used);
         }
         create_directory(&dir.join(PACKS))?;
         for FoundPack {
             path,
             name,
             size,
-            used,
+            last_used,
             list,
         } in packs(&dir.join(PACKS))?
         {
             let unit = Unit::Pack(name);
-            let is_useful = list.is_some_and(|list| index.insert(unit, size, list, used));
+            let is_useful = list.is_some_and(|list| index.insert(unit, size, list, last_used));
             if !is_useful {
                 log::warn!("removing {}, which is damaged or unusable", path.display());
                 remove_file(&path)?;
@@ -519,8 +519,8 @@ impl BlobStore {
             return Ok(false);
         };
         let path = path(&self.dir, unit);
-        // A large blob's recorded size is that of its file at startup. The file may have been
-        // repaired since, so check that the recorded size still matches.
+        // The index has the size of a large blob's file at startup. If the file was truncated then
+        // and has been restored since, its digest matches but that size is wrong, so discard it.
         let has_size =
             || unit != Unit::Blob(*digest) || path.metadata().is_ok_and(|meta| meta.len() == size);
         match is_intact(&self.dir, unit) {
@@ -582,8 +582,8 @@ impl BlobStore {
     /// Persists the last-use times for the next startup. Once a minute is enough, and dropping the
     /// store also flushes.
     pub fn flush(&mut self) {
-        for (unit, used) in self.index.take_touched() {
-            set_used(&self.dir, unit, used);
+        for (unit, last_used) in self.index.take_touched() {
+            set_used(&self.dir, unit, last_used);
         }
     }
 
@@ -695,7 +695,7 @@ impl BlobStore {
     /// Fails on an I/O error.
     pub fn expire(&mut self, age: Duration) -> Result<(), BlobError> {
         let oldest = unix_nanos().saturating_sub(i64::try_from(age.as_nanos()).unwrap_or(i64::MAX));
-        self.evict_while(|used, _| used < oldest)
+        self.evict_while(|last_used, _| last_used < oldest)
     }
 
     /// Evicts the least recently used files until this many bytes are freed or nothing is left to
@@ -716,7 +716,7 @@ impl BlobStore {
                 .index
                 .unpinned()
                 .next()
-                .filter(|(used, _)| should_evict(*used, self.index.used()));
+                .filter(|(last_used, _)| should_evict(*last_used, self.index.used()));
             let Some((_, unit)) = next else { return Ok(()) };
             self.index.remove(unit);
             self.delete_files(&[unit])?;
@@ -755,8 +755,8 @@ impl BlobStore {
         let mut days: BTreeMap<i64, (i64, Vec<PackPart<'_>>)> = BTreeMap::new();
         for (unit, body) in &bodies {
             for (digest, blob) in self.index.blobs(*unit) {
-                let (used, parts) = days.entry(day(blob.used)).or_default();
-                *used = blob.used.max(*used);
+                let (last_used, parts) = days.entry(day(blob.last_used)).or_default();
+                *last_used = blob.last_used.max(*last_used);
                 parts.extend(body.get(&digest).map(|bytes| PackPart {
                     digest,
                     total: blob.size,
@@ -767,26 +767,32 @@ impl BlobStore {
         }
         // Write everything before removing anything, so that no blob is lost if the disk is full.
         let mut written = Vec::new();
-        for (used, parts) in days.into_values() {
+        for (last_used, parts) in days.into_values() {
             let (name, bytes) = repack(&parts)
                 .map_err(io::Error::other)
                 .map_err(DiskError::at("compact", &self.dir))?;
             let mut incoming = Incoming::create(self.incoming_path())?;
             incoming.write(&bytes)?;
-            written.push((incoming, Unit::Pack(name), bytes.len() as u64, parts, used));
+            written.push((
+                incoming,
+                Unit::Pack(name),
+                bytes.len() as u64,
+                parts,
+                last_used,
+            ));
         }
         for (unit, _) in &bodies {
             self.index.remove(*unit);
             self.delete_files(&[*unit])?;
         }
-        for (incoming, unit, size, parts, used) in written {
+        for (incoming, unit, size, parts, last_used) in written {
             incoming.keep(&path(&self.dir, unit))?;
-            set_used(&self.dir, unit, used);
+            set_used(&self.dir, unit, last_used);
             self.index.insert(
                 unit,
                 size,
                 parts.iter().map(|part| (part.digest, part.total)),
-                used,
+                last_used,
             );
         }
         Ok(())
@@ -808,7 +814,7 @@ fn repack(parts: &[PackPart<'_>]) -> Result<(Digest, Vec<u8>), PackError> {
 ///
 /// # Errors
 /// Fails on an I/O error. A missing store is treated as empty.
-pub fn verify_store(dir: &Path) -> Result<Findings, BlobError> {
+pub fn verify_and_clean_store(dir: &Path) -> Result<Findings, BlobError> {
     let mut units = Vec::new();
     for first in 0..=u8::MAX {
         units.extend(

@@ -58,7 +58,7 @@ struct CachedCopy {
     /// The digest of the original's path.
     key: Digest,
     base: Base,
-    used: SystemTime,
+    last_used: SystemTime,
 }
 
 impl Bases {
@@ -163,7 +163,7 @@ fn key_of(path: &Path) -> Digest {
 fn copies(dir: &Path) -> Vec<CachedCopy> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let mut copies: Vec<_> = entries.filter_map(|entry| copy_at(&entry)).collect();
-    copies.sort_by_key(|copy| copy.used);
+    copies.sort_by_key(|copy| copy.last_used);
     copies
 }
 
@@ -178,7 +178,7 @@ fn copy_at(entry: &fs::DirEntry) -> Option<CachedCopy> {
             digest: digest.parse().ok()?,
             size: found.len(),
         },
-        used: found.modified().ok()?,
+        last_used: found.modified().ok()?,
     })
 }
 

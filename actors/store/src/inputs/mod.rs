@@ -146,7 +146,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     };
     // Both steps sort all files while the first peer is waiting, so run them in parallel.
     let ((files, counts), directories) = rayon::join(|| sources(all()), directories);
-    let (root, directories) = directories?;
+    let (root_digest, directories) = directories?;
     let mut scanned: Vec<_> = found
         .into_iter()
         .flatten()
@@ -155,7 +155,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     scanned.extend(linked(links, &scanned));
     Ok(Tree {
         on_disk: selection.root.clone(),
-        root,
+        root: root_digest,
         directories,
         files,
         counts,

@@ -8,7 +8,7 @@ use std::path::Path;
 use flotilla_messages::inputs::Target;
 use flotilla_os::linux::trash::OPEN_DIRECTORY;
 pub(super) use flotilla_os::linux::trash::{
-    DIRECTORY_MODE, Trash, names, open_directory, set_directory_mode,
+    DIRECTORY_MODE, Trash, force_open_directory, names, set_directory_mode,
 };
 use flotilla_os::nanoseconds;
 use rustix::fs::{self, AtFlags, CWD, FileType, Gid, Mode, OFlags, RawMode, Stat, Uid};
@@ -22,19 +22,19 @@ pub(super) fn open_top(path: &Path) -> Result<OwnedFd, Errno> {
 }
 
 /// Opens the directory at a path from `root`, one component at a time.
-pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
+pub(super) fn force_open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
     // The duplicate must not reuse the descriptor of a standard stream.
     let mut at = rustix::io::fcntl_dupfd_cloexec(root, 3)?;
     for name in path
         .split(|byte| *byte == b'/')
         .filter(|name| !name.is_empty())
     {
-        at = open_directory(&at, name)?;
+        at = force_open_directory(&at, name)?;
     }
     Ok(at)
 }
 
-/// Like [`open_path`], but never changes permissions, so it is safe while tests are running.
+/// Like [`force_open_path`], but never changes permissions, so it is safe while tests are running.
 pub(super) fn peek_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
     let top = fs::openat(root, c".", OPEN_DIRECTORY, Mode::empty())?;
     let mut names = path
@@ -120,13 +120,13 @@ pub(super) fn finish(file: &File, mode: RawMode, owner: Option<u32>) -> Result<S
 
 /// Opens a directory, creating it if necessary and replacing any non-directory with the same name.
 pub(super) fn enter(parent: &OwnedFd, name: &[u8], trash: &mut Trash) -> Result<OwnedFd, Errno> {
-    match open_directory(parent, name) {
+    match force_open_directory(parent, name) {
         Err(Errno::NOENT) => {}
         Err(Errno::NOTDIR | Errno::LOOP) => trash.take(parent.as_fd(), name)?,
         opened => return opened,
     }
     fs::mkdirat(parent, name, Mode::from_raw_mode(DIRECTORY_MODE))?;
-    open_directory(parent, name)
+    force_open_directory(parent, name)
 }
 
 /// Creates a link, unless it exists. Returns whether it replaced something else.

@@ -276,9 +276,9 @@ impl Workspace {
 
     fn open_trash(&self) -> Result<Trash, DiskError> {
         let name = b"trash";
-        let opened = match confined::open_directory(&self.dir, name) {
+        let opened = match confined::force_open_directory(&self.dir, name) {
             Err(Errno::NOENT) => rustix::fs::mkdirat(&self.dir, &name[..], Mode::RWXU)
-                .and_then(|()| confined::open_directory(&self.dir, name)),
+                .and_then(|()| confined::force_open_directory(&self.dir, name)),
             opened => opened,
         };
         opened
@@ -323,7 +323,7 @@ pub struct FoundWorkspace {
     /// The workspace's directory.
     pub dir: PathBuf,
     /// When it was last opened or changed.
-    pub used: SystemTime,
+    pub last_used: SystemTime,
 }
 
 impl FoundWorkspace {
@@ -340,13 +340,13 @@ impl FoundWorkspace {
                 .ok()?;
             let dir = entry.path();
             // A workspace without a lock file is left over from an interrupted removal.
-            let used = dir
+            let last_used = dir
                 .join(LOCK)
                 .symlink_metadata()
                 .and_then(|meta| meta.modified());
             Some(Self {
                 dir,
-                used: used.unwrap_or(SystemTime::UNIX_EPOCH),
+                last_used: last_used.unwrap_or(SystemTime::UNIX_EPOCH),
             })
         };
         // The directory does not exist before the first job, so errors are ignored.
@@ -356,7 +356,7 @@ impl FoundWorkspace {
             .flatten()
             .filter_map(workspace)
             .collect();
-        found.sort_unstable_by_key(|found| std::cmp::Reverse(found.used));
+        found.sort_unstable_by_key(|found| std::cmp::Reverse(found.last_used));
         found
     }
 

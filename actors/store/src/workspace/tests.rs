@@ -326,7 +326,7 @@ fn directories_of_any_depth_are_removed() {
     // More levels than a process may have descriptors by default.
     for _ in 0..1100 {
         rustix::fs::mkdirat(&at, c"d", Mode::RWXU).unwrap();
-        at = confined::open_directory(&at, b"d").unwrap();
+        at = confined::force_open_directory(&at, b"d").unwrap();
     }
     drop(at);
     assert_eq!(peer.update(), counts(3, 0, 0, 1));

@@ -342,7 +342,7 @@ impl WorkspaceUpdate {
     /// Writes one or more files of one directory. Returns a result for each.
     fn write_some(&self, files: &[FileToWrite<'_>]) -> Vec<Result<Written, DiskError>> {
         let tree_directory = &self.tree.directories[files[0].at.directory];
-        let directory = confined::open_path(&self.root, &tree_directory.path);
+        let directory = confined::force_open_path(&self.root, &tree_directory.path);
         let write = |file: &FileToWrite<'_>| {
             let entry = self.entry(file.at);
             let written = match &directory {
@@ -508,7 +508,7 @@ impl Differences {
         if links.is_empty() && self.surplus.is_empty() && self.outdated.is_empty() {
             return Ok(0);
         }
-        let opened = confined::open_path(root, &tree_directory.path)?;
+        let opened = confined::force_open_path(root, &tree_directory.path)?;
         for name in self.surplus.iter().chain(&self.outdated) {
             trash.take(opened.as_fd(), name)?;
         }

@@ -69,12 +69,12 @@ pub fn overview(header: &RunHeader) -> Vec<String> {
 fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(dir) = &build.build_dir
-        && (!is_brief || build.rules.is_some())
+        && (!is_brief || build.rules_version.is_some())
     {
         let detected = match build.detected.as_slice() {
             [] => String::new(),
             // `rules` is only set by options that request details, so list everything in that case.
-            many if many.len() > MAX_BUILD_OPTIONS && build.rules.is_none() => {
+            many if many.len() > MAX_BUILD_OPTIONS && build.rules_version.is_none() => {
                 format!(" ({} build options; -v lists them)", many.len())
             }
             detected => format!(" ({})", detected.join(", ")),
@@ -89,7 +89,12 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
         variants => format!("; variants: {}", variants.join(", ")),
     };
     lines.push(format!("Running tests{of} with {engine}{variants}"));
-    lines.extend(build.rules.as_ref().map(|rules| format!("Rules: {rules}")));
+    lines.extend(
+        build
+            .rules_version
+            .as_ref()
+            .map(|rules| format!("Rules: {rules}")),
+    );
     lines
 }
 

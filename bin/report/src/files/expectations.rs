@@ -278,7 +278,7 @@ impl Expectations {
         };
         for (test, parts) in &self.tests {
             for part in parts.keys() {
-                lines.ran(test, &part.variant, part.strict);
+                lines.record_run(test, &part.variant, part.strict);
             }
         }
         for test in self
@@ -287,7 +287,7 @@ impl Expectations {
             .map(|test| key_of(&test.name))
             .chain(self.skipped_or_unrun.clone())
         {
-            lines.skipped(&test);
+            lines.record_skip(&test);
         }
         let remaining = lines.remaining(is_narrowed);
         self.keeps_shared_line

@@ -250,7 +250,7 @@ pub struct SystemMemory {
 impl SystemMemory {
     /// Whether this system reports its memory usage.
     pub fn is_supported() -> bool {
-        machine::memory_in_use().is_ok()
+        machine::memory_in_use_percent().is_ok()
     }
 
     /// Starts to write to `file`.
@@ -258,7 +258,7 @@ impl SystemMemory {
     /// # Errors
     /// Fails if the system does not report its memory usage, or the thread cannot be spawned.
     pub fn start(file: ReportLog) -> io::Result<Self> {
-        machine::memory_in_use()?;
+        machine::memory_in_use_percent()?;
         let (keep_alive, stopped) = mpsc::channel();
         let log = move || {
             let wait =
@@ -304,7 +304,7 @@ fn log_memory(mut file: impl Write, mut wait: impl FnMut() -> bool) -> io::Resul
     let mut samples = Vec::with_capacity(SAMPLES_PER_LINE);
     let mut going = true;
     while going {
-        samples.push(machine::memory_in_use()?);
+        samples.push(machine::memory_in_use_percent()?);
         going = wait();
         if samples.len() >= SAMPLES_PER_LINE || !going {
             file.write_all(memory_line(Utc::now(), &samples).as_bytes())?;

@@ -238,7 +238,7 @@ impl Context {
 
     /// Returns the command for a failed test: the engine's command, if the generated file can be
     /// saved.
-    pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
+    pub fn save_file_for_command(&self, case: &TestCase) -> Vec<u8> {
         if self.kept.is_none()
             && let Some(recipe) = &case.recipe
             && let Some(path) = self.failed_files.save(&self.root, case, recipe)

@@ -127,7 +127,7 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         lines.extend(difference_lines(difference, console));
     }
     if let Some(case) = &report.case {
-        let command = context.failed_command(case);
+        let command = context.save_file_for_command(case);
         lines.push(format!("Command: {}", with_bytes_shown(&command)));
     }
     if let Some(peer) = report.place.peer() {

@@ -163,7 +163,7 @@ fn header() -> RunHeader {
             product: Some("x64.debug".into()),
             engine: "out/build/d8".into(),
             variants: vec!["default".into(), "stress".into()],
-            rules: Some("V8 13.8".into()),
+            rules_version: Some("V8 13.8".into()),
         }],
         rounds: Some(Rounds {
             count: Some(3),

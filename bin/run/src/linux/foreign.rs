@@ -38,7 +38,7 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
         let can_run = if request.subject.sandbox {
             runs_here(arch)
         } else {
-            starts(&program)
+            try_spawn(&program)
         };
         if !can_run {
             found.push(ForeignBuild {
@@ -62,7 +62,7 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
 ///
 /// The only reliable check is to try: some CPUs lack a 32-bit mode, and a container inherits its
 /// host's emulators but cannot list them.
-fn starts(program: &Path) -> bool {
+fn try_spawn(program: &Path) -> bool {
     let mut command = Command::new(program);
     command
         .stdin(Stdio::null())

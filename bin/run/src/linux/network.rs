@@ -498,8 +498,9 @@ impl Network {
             infra_wait = DEFAULT_WAIT_FOR_WORKERS;
         }
         // A worker needs three pipes instead of one socket, so count each worker twice.
-        let affordable = affordable_peers(needs.slots, found.targets.len() + targets.len())
-            .min(found.targets.len());
+        let affordable =
+            raise_file_limit_for_peers(needs.slots, found.targets.len() + targets.len())
+                .min(found.targets.len());
         self.unusable
             .extend(found.targets.drain(affordable..).map(|target| PeerUpdate {
                 peer: target.name,
@@ -822,7 +823,7 @@ fn selection(
 
 /// Returns how many of `peers` can be used while leaving enough file descriptors for `slots`. Warns
 /// if that is not all of them.
-fn affordable_peers(slots: usize, peers: usize) -> usize {
+fn raise_file_limit_for_peers(slots: usize, peers: usize) -> usize {
     let (affordable, limit) = peers_within_limit(slots, peers, allow_open_files);
     if affordable < peers {
         notice!(

@@ -38,7 +38,7 @@ pub fn header(products: &Products, parts: HeaderParts) -> RunHeader {
 fn build(description: Description, rules: bool) -> BuildHeader {
     BuildHeader {
         product: description.has_product.then(|| description.product()),
-        rules: if rules { description.version } else { None },
+        rules_version: if rules { description.version } else { None },
         build_dir: description.build_dir,
         detected: description.detected,
         engine: description.engine,

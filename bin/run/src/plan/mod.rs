@@ -138,8 +138,11 @@ impl Plan {
     ) -> Result<Self, PlanError> {
         let mut for_run = ForRun::default();
         if intent == Intent::Run {
-            for_run.temp_dir =
-                preparation::temp_dir(&request.invocation, request.subject.layout, &setup.root)?;
+            for_run.temp_dir = preparation::prepare_temp_dir(
+                &request.invocation,
+                request.subject.layout,
+                &setup.root,
+            )?;
             setup
                 .options
                 .node_context

@@ -181,7 +181,7 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
 /// # Errors
 /// Fails if the log cannot be read, if the run is still in progress, or if the log would wrongly
 /// suggest that there is nothing to rerun.
-pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
+pub fn tests_to_rerun(mut reader: RunReader) -> Result<LastRun, PlanError> {
     let cases = reader.cases();
     // Sets, because all rounds of a repeated test share one id.
     let mut failed = BTreeSet::new();

@@ -130,7 +130,7 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
 
 fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
     let history = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
-    rerun::failed_in(RecordStore::beside(&history).open(run)?)
+    rerun::tests_to_rerun(RecordStore::beside(&history).open(run)?)
 }
 
 fn flaky_names(setup: &TreeSetup, request: &Request) -> Result<Vec<String>, PlanError> {

@@ -32,7 +32,7 @@ use crate::tree::engines::fixed_engines;
 use crate::tree::{environment, omitted};
 
 /// The default number of failed tests above which none is rerun, as in V8.
-const MAX_RERUN: u64 = 100;
+const DEFAULT_MAX_RERUN: u64 = 100;
 /// The default number of crashes and hangs whose stacks are shown.
 const DEFAULT_STACKS: u32 = 5;
 
@@ -301,7 +301,7 @@ impl Execution<'_> {
             confirm_results: policy.confirm_results,
             reruns: Reruns {
                 count: policy.retries,
-                max_tests: policy.rerun_failures_max.unwrap_or(MAX_RERUN),
+                max_tests: policy.rerun_failures_max.unwrap_or(DEFAULT_MAX_RERUN),
                 never_alone: policy.hunts_flaky_tests,
             },
             flaky_fails: policy

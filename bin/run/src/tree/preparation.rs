@@ -91,7 +91,7 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
 ///
 /// # Errors
 /// No file can be written there.
-pub fn temp_dir(
+pub fn prepare_temp_dir(
     invocation: &Invocation,
     layout: Layout,
     root: &ReadRoot,

@@ -64,7 +64,7 @@ impl Bisection<'_> {
     /// Searches the commits after `good` (the user's revision and its commit id), or else after a
     /// commit that passed in a recorded run.
     pub fn run(mut self, good: Option<(&str, String)>) -> Result<FirstBad, BisectError> {
-        let start = self.history.title(self.checkout.start())?;
+        let start = self.history.title(self.checkout.start_commit())?;
         print_progress(&format!("Measuring how often the tests fail at {start}"));
         if let Some(problem) = self.build()? {
             return Err(BisectError::Untestable(problem));
@@ -73,7 +73,7 @@ impl Bisection<'_> {
         self.measure()?;
 
         if let Some((revision, commit)) = good {
-            return match self.check_good(&commit)? {
+            return match self.establish_good(&commit)? {
                 Finding::Passes => self.search_each_interpretation(&commit),
                 finding => Err(BisectError::NotGood {
                     revision: revision.to_owned(),
@@ -86,7 +86,7 @@ impl Bisection<'_> {
             let Ok(commit) = self.history.ancestor(&recorded) else {
                 continue;
             };
-            if matches!(self.check_good(&commit)?, Finding::Passes) {
+            if matches!(self.establish_good(&commit)?, Finding::Passes) {
                 return self.search_each_interpretation(&commit);
             }
         }
@@ -170,7 +170,7 @@ impl Bisection<'_> {
 
     /// Judges the commit that should be good. If tests fail there, tries dropping them from the
     /// question, and then unpinning the files that may be the engine.
-    fn check_good(&mut self, commit: &str) -> Result<Finding, BisectError> {
+    fn establish_good(&mut self, commit: &str) -> Result<Finding, BisectError> {
         let runs = self.runs_per_commit(&self.history.search(commit)?);
         print_progress(&format!(
             "A commit counts as good if the tests pass in {}. Checking the good commit first.",
@@ -271,7 +271,7 @@ impl Bisection<'_> {
         );
         // This is not the default, because an old build may not work with the current tests.
         self.pins_before_build = true;
-        self.pins_before_build = self.fails_before(first_bad)?;
+        self.pins_before_build = self.judge_whether_parent_fails(first_bad)?;
         Ok(self.pins_before_build)
     }
 
@@ -289,7 +289,7 @@ impl Bisection<'_> {
             return Ok(None);
         }
         print_progress("Checking that the engine is to blame, and not a change in the tests.");
-        if !self.fails_before(first_bad)? {
+        if !self.judge_whether_parent_fails(first_bad)? {
             return Ok(None);
         }
         let files = listed(&added, self.checkout.top());
@@ -326,7 +326,7 @@ impl Bisection<'_> {
     }
 
     /// Whether the blamed commit's parent also fails, given the currently pinned files.
-    fn fails_before(&mut self, first_bad: &FirstBad) -> Result<bool, BisectError> {
+    fn judge_whether_parent_fails(&mut self, first_bad: &FirstBad) -> Result<bool, BisectError> {
         let Some(first) = first_bad.commits().first() else {
             return Ok(false);
         };

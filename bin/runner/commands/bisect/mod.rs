@@ -188,7 +188,7 @@ fn bisect(
 ) -> Result<ExitCode, BisectError> {
     let repository = Repository::discover(here)?;
     let mut checkout = Checkout::open(repository.clone(), here.to_owned())?;
-    let history = History::new(repository, checkout.start());
+    let history = History::new(repository, checkout.start_commit());
     let mut good = None;
     if let Some(revision) = &args.good {
         good = Some((revision.as_str(), history.ancestor(revision)?));

@@ -248,10 +248,10 @@ impl<'a> Conditions<'a> {
             }
             Judge::Exception {
                 expected,
-                negative,
+                inverted,
                 must_complete,
             } => {
-                is_inverted = *negative;
+                is_inverted = *inverted;
                 facts.push(("expected exception", json!(expected)));
                 facts.push(("expected report of completion", json!(must_complete)));
             }

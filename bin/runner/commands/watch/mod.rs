@@ -73,19 +73,23 @@ pub fn main(args: &Args, first: &Request, print_note: &dyn Fn(String)) -> ExitCo
                 round(&request, &context, &mut files)
             }
             // An edit or a test has made another directory look like the root.
-            Ok(request) => refused(
+            Ok(request) => record_refused_round(
                 &ResolveError::MovedRoot(request.subject.root),
                 &context,
                 &files,
             ),
-            Err(refusal) => refused(&refusal.error, &context, &files),
+            Err(refusal) => record_refused_round(&refusal.error, &context, &files),
         };
     }
 }
 
 /// Records a round that cannot start. Uses the last request, because the settings that specify the
 /// reports may be unreadable and those reports must not stay green.
-fn refused(error: &ResolveError, context: &RunContext, files: &WatchedFiles) -> RunRecord {
+fn record_refused_round(
+    error: &ResolveError,
+    context: &RunContext,
+    files: &WatchedFiles,
+) -> RunRecord {
     let mut request = files.last_request().clone();
     request.outputs.opens_html = false;
     refuse(&request, context, error, error.exit_code())

@@ -64,6 +64,7 @@ pub struct WorkerCommand {
     #[arg(long, exclusive = true)]
     pub new_secret: bool,
 
+    // The task's index in a Slurm job array.
     #[arg(long, hide = true, requires = "join")]
     pub pilot: Option<u32>,
 }

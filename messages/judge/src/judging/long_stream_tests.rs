@@ -142,13 +142,13 @@ fn v8s() -> impl Strategy<Value = Judge> {
             }),
             2 => Judge::Exception {
                 expected,
-                negative,
+                inverted: negative,
                 must_complete: one,
             },
             3 => Judge::Phrases {
                 required: vec!["All run.".into()],
                 forbidden: vec!["FAILED!".into()],
-                negative,
+                inverted: negative,
             },
             4 => Judge::GrokDump,
             _ => Judge::PlausibleGrokDump,
@@ -381,7 +381,7 @@ fn output_that_cannot_be_judged_fails_with_a_reason() {
     let negative = Judge::Phrases {
         required: vec!["x".into()],
         forbidden: Vec::new(),
-        negative: true,
+        inverted: true,
     };
     let cut = Captured {
         bytes: b"a".to_vec(),

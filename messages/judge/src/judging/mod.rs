@@ -151,12 +151,14 @@ impl<'a> Judging<'a> {
             Some(watched) => records = *watched,
             None => records.read(output.stdout.parts().0),
         }
-        let mut rejections = Rejections::default();
-        match self.stderr.rejections.take() {
-            Some(watched) => rejections = watched,
-            None => rejections.read(&output.stderr.bytes),
+        if records.checks_stderr {
+            let mut rejections = Rejections::default();
+            match self.stderr.rejections.take() {
+                Some(watched) => rejections = watched,
+                None => rejections.read(&output.stderr.bytes),
+            }
+            records.add_rejections(rejections);
         }
-        records.add_rejections(rejections);
         let (judgement, results) = subtests::judge(records, expected, output.exit, of_process);
         self.subtests = results.map(Box::new);
         judgement
@@ -187,7 +189,7 @@ impl<'a> Judging<'a> {
             return Ok(because(Outcome::Skip, reason));
         }
         let failure = failure(self.judge, self.expected, output, stdout, stderr, regexes)?;
-        Ok(match (failure, must_fail(self.judge)) {
+        Ok(match (failure, reason_if_passes(self.judge)) {
             (None, None) | (Some(_), Some(_)) => PASS,
             (Some(why), None) => because(Outcome::Fail, why),
             (None, Some(why)) => because(Outcome::Fail, why),
@@ -210,9 +212,9 @@ pub(super) fn because(outcome: Outcome, why: impl Into<String>) -> Judgement {
 }
 
 /// If the test must fail, returns the reason to report when it passes instead.
-fn must_fail(judge: &Judge) -> Option<&'static str> {
+fn reason_if_passes(judge: &Judge) -> Option<&'static str> {
     match judge {
-        Judge::Exception { negative: true, .. } | Judge::Phrases { negative: true, .. } => {
+        Judge::Exception { inverted: true, .. } | Judge::Phrases { inverted: true, .. } => {
             Some("it passed, but should fail (FAIL_PHASE_ONLY, or marked as negative)")
         }
         Judge::Node(NodeJudge { negative: true, .. }) => {
@@ -474,7 +476,7 @@ mod tests {
     fn a_reverse_subtest_passes_when_the_plain_one_fails() {
         let reverse = Judge::Exception {
             expected: Some("SyntaxError".into()),
-            negative: true,
+            inverted: true,
             must_complete: false,
         };
         assert_eq!(

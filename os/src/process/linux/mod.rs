@@ -89,7 +89,7 @@ pub(super) fn end_all(run: &RunId) -> bool {
     let needle = run.needle();
     let this_process = getpid();
     let begun = Instant::now();
-    let marked = |pid| matches!(procfs::mark(pid, &needle), Mark::Of(_));
+    let marked = |pid| matches!(procfs::read_mark(pid, &needle), Mark::Of(_));
     let mut clean = 0;
     while let Some(pause) = CLEAN_SCAN_DELAYS.get(clean) {
         if begun.elapsed() > KILL_TIMEOUT {

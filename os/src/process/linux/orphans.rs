@@ -112,8 +112,9 @@ impl Orphans {
         }
         let all = list(&self.children).unwrap_or_default();
         let exec_deadline = Instant::now() + EXEC_TIMEOUT;
-        let of_lease =
-            |pid: &Pid| !is_spared(pid) && self.mark_until(*pid, exec_deadline) == Mark::Of(lease);
+        let of_lease = |pid: &Pid| {
+            !is_spared(pid) && self.read_mark_until(*pid, exec_deadline) == Mark::Of(lease)
+        };
         let left: Vec<Pid> = pids(&all).filter(of_lease).take(MAX_LEFT_BEHIND).collect();
         let until = Instant::now() + EXIT_GRACE;
         left.into_iter()
@@ -124,9 +125,9 @@ impl Orphans {
 
     /// Looks for the run's marker in a process's environment, retrying up to `until` while the
     /// process is in the middle of an exec.
-    fn mark_until(&self, pid: Pid, until: Instant) -> Mark {
+    fn read_mark_until(&self, pid: Pid, until: Instant) -> Mark {
         loop {
-            let mark = procfs::mark(pid, &self.needle);
+            let mark = procfs::read_mark(pid, &self.needle);
             let now = Instant::now();
             if mark != Mark::Unknown
                 || now >= until
@@ -222,7 +223,7 @@ impl Orphans {
                 scan.reaped = true;
                 continue;
             }
-            match procfs::mark(pid, &self.needle) {
+            match procfs::read_mark(pid, &self.needle) {
                 Mark::Of(lease) if is_over.is_none_or(|is_over| is_over(lease)) => {
                     scan.killed.push(pid)
                 }

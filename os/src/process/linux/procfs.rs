@@ -11,7 +11,7 @@ use crate::process::marker::{self, Mark};
 
 /// Searches a process's environment for `needle`, the run's marker prefix. Returns `Foreign` if
 /// reading the environment is not permitted, and `Unknown` if the process no longer has one.
-pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
+pub(crate) fn read_mark(pid: Pid, needle: &[u8]) -> Mark {
     match read_environment(pid) {
         Ok(block) if block.is_empty() && has_empty_environment(pid) => Mark::Foreign,
         Ok(block) => marker::find(&block, needle),

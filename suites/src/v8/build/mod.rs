@@ -186,7 +186,7 @@ impl V8Build {
                 [] => "there is no build of this architecture and mode",
                 _ => "--arch and --mode must select one of the builds",
             };
-            return Err(OpenError::NoBuildOf {
+            return Err(OpenError::NoUniqueBuild {
                 reason: reason.into(),
                 outdir: outdir.into(),
                 found,

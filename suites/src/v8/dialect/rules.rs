@@ -169,7 +169,7 @@ pub struct Contradictions {
     pub fuzzing_covers_all: bool,
     /// Whether `--no-abort-on-contradictory-flags` disables the check for the flags after it (until
     /// V8 13.8).
-    pub no_abort_switch: bool,
+    pub honours_no_abort_flag: bool,
     /// Whether `--flag-processing-mode=ignore-contradictions` disables the check for the flags
     /// after it (V8 15.6).
     pub processing_mode_switch: bool,

@@ -588,7 +588,7 @@ pub const V9_2: Dialect = Dialect {
         whole_command: false,
         values_lack_negation: false,
         fuzzing_covers_all: false,
-        no_abort_switch: true,
+        honours_no_abort_flag: true,
         processing_mode_switch: false,
         overwriting_switch: true,
     },

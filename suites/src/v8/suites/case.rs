@@ -79,12 +79,12 @@ impl PreparedTest for V8Test {
         }
         let expectation = self.expected(context, &self.flags(context));
         let (judge, _) = self.judging(&context.name.name, context.reverse);
-        let negative = match judge {
-            Judge::Exception { negative, .. } | Judge::Phrases { negative, .. } => negative,
+        let inverted = match judge {
+            Judge::Exception { inverted, .. } | Judge::Phrases { inverted, .. } => inverted,
             Judge::Template { fails, .. } => fails && rules == Predictable::PositiveOnD8,
             _ => false,
         };
-        !negative && !expectation.outcomes.contains(&Outcome::Fail)
+        !inverted && !expectation.outcomes.contains(&Outcome::Fail)
     }
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
@@ -353,11 +353,11 @@ impl V8Test {
                 (judge, beside("-expected.txt"))
             }
             Judging::Failed => {
-                let negative = name.ends_with("-n");
+                let inverted = name.ends_with("-n");
                 (
                     Judge::Exception {
                         expected: None,
-                        negative,
+                        inverted,
                         must_complete: false,
                     },
                     None,
@@ -367,7 +367,7 @@ impl V8Test {
                 let judge = Judge::Phrases {
                     required: vec!["All tests have run.".into()],
                     forbidden: vec!["FAIL:".into()],
-                    negative: prepared.negative,
+                    inverted: prepared.negative,
                 };
                 (judge, None)
             }
@@ -380,7 +380,7 @@ impl V8Test {
                 let judge = Judge::Exception {
                     expected: prepared.exception.clone(),
                     // V8 asserts that only tests with an expected error have a reverse instance.
-                    negative: reverse && prepared.exception.is_some(),
+                    inverted: reverse && prepared.exception.is_some(),
                     must_complete: dialect.test262.async_must_complete && prepared.asynchronous,
                 };
                 (judge, None)

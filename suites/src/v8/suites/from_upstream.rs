@@ -135,8 +135,8 @@ fn judge(
             }
         }
         Judge::FileCheck { fails, .. } => *fails = upstream.boolean(MUST_FAIL).or(*fails),
-        Judge::Exception { negative, .. } => {
-            *negative = upstream.boolean(INVERTED).unwrap_or(*negative);
+        Judge::Exception { inverted, .. } => {
+            *inverted = upstream.boolean(INVERTED).unwrap_or(*inverted);
         }
         _ => {}
     }

@@ -186,7 +186,7 @@ impl V8Suite {
     }
 
     /// Returns the argument with which to probe whether a program can run.
-    fn probe(&self) -> &'static str {
+    fn probe_argument(&self) -> &'static str {
         match self.rules.listing {
             // Given a file, test binaries would run all of their tests, so only list them.
             Listing::Binary(format) => format.option(),
@@ -352,7 +352,7 @@ impl SuiteKind for Arc<V8Suite> {
             .map(|(_, program)| program);
         let engine = |program: &Program| Engine {
             program: program.clone(),
-            probe: Some(self.probe()),
+            probe: Some(self.probe_argument()),
             is_main: true,
         };
         let engines = common.into_iter().chain(others).map(engine).collect();

@@ -99,14 +99,14 @@ impl<'a> Attempt<'a> {
     /// afterwards.
     fn run_with_service(&mut self, case: TestCase, service: &Service) -> LeaseResult {
         let services = &self.control.services;
-        let access = match services.access(service, self.setup(), self.switch) {
+        let access = match services.ensure_started(service, self.setup(), self.switch) {
             Some(Ok(access)) => access,
             Some(Err(error)) => return self.executor_error(error.to_string()),
             None => return LeaseResult::Withdrawn,
         };
         let mut result = self.run_prepared(access.fill_case(&case));
         if let LeaseResult::Judged(judged) = &mut result {
-            if let Err(error) = services.check(service) {
+            if let Err(error) = services.check_or_stop(service) {
                 return self.executor_error(error.to_string());
             }
             // Restore the original case, or the port numbers would make it look like a different
@@ -120,7 +120,7 @@ impl<'a> Attempt<'a> {
     fn run_prepared(&mut self, case: TestCase) -> LeaseResult {
         let mut result = self.run_warm_or_cold(case);
         if let LeaseResult::Judged(judged) = &mut result {
-            self.attach_warm_warning(judged);
+            self.retire_if_last_and_attach_warning(judged);
             if judged.run.judgement.outcome == Outcome::Pass {
                 self.try_baseline(&judged.case);
             }

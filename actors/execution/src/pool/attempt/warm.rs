@@ -158,7 +158,7 @@ impl Attempt<'_> {
     /// Attaches any pending warning about unreliable warm results to `judged`. If this may be the
     /// last test, shuts down the idle engines first, because there would be no later result with
     /// which to report a crash on exit.
-    pub(super) fn attach_warm_warning(&mut self, judged: &mut Judged) {
+    pub(super) fn retire_if_last_and_attach_warning(&mut self, judged: &mut Judged) {
         let control = self.control;
         if control.warm_engines.has_idle() && !control.await_lease(NEXT_LEASE_TIMEOUT) {
             while let Some(engine) = control.warm_engines.take_idle() {

@@ -109,7 +109,7 @@ impl Block {
         let command = attempt
             .case
             .as_ref()
-            .map(|case| context.failed_command(case));
+            .map(|case| context.save_file_for_command(case));
         Self {
             verdict: verdict(report, attempt, context),
             attempt: attempt.clone(),

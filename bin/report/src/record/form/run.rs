@@ -293,7 +293,7 @@ impl From<BuildHeader> for BuildForm {
             product,
             engine,
             variants,
-            rules,
+            rules_version,
         }: BuildHeader,
     ) -> Self {
         Self {
@@ -302,7 +302,7 @@ impl From<BuildHeader> for BuildForm {
             dir: build_dir.map(text_of),
             detected,
             product,
-            rules,
+            rules: rules_version,
         }
     }
 }
@@ -324,7 +324,7 @@ impl From<BuildForm> for BuildHeader {
             product,
             engine,
             variants,
-            rules,
+            rules_version: rules,
         }
     }
 }

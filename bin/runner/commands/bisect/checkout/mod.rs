@@ -17,7 +17,7 @@ use std::time::SystemTime;
 
 use self::copies::FileCopy;
 use self::mover::{MissingSubmodule, Mover};
-use self::shelf::{Occupant, Shelf};
+use self::shelf::{Occupant, Shelf, is_directory};
 use super::error::BisectError;
 use super::git::{Entry, Repository};
 use super::pinned::Pinned;
@@ -93,7 +93,7 @@ impl Checkout {
     }
 
     /// Returns the commit that was checked out at the start.
-    pub fn start(&self) -> &str {
+    pub fn start_commit(&self) -> &str {
         &self.start
     }
 
@@ -349,8 +349,8 @@ fn stash(
     for path in changed {
         let parents = path.ancestors().skip(1);
         let inner_parents = parents.take_while(|parent| *parent != member.top);
-        unsaved.extend(inner_parents.filter(|parent| !is_real_dir(parent)));
-        if is_real_dir(path) {
+        unsaved.extend(inner_parents.filter(|parent| !is_directory(parent)));
+        if is_directory(path) {
             unsaved.insert(path);
         }
     }
@@ -377,11 +377,6 @@ fn stash(
         save_path(repository, path)?;
     }
     Ok(())
-}
-
-/// Whether a path is a directory, rather than a link to one.
-fn is_real_dir(path: &Path) -> bool {
-    path.symlink_metadata().is_ok_and(|found| found.is_dir())
 }
 
 /// Saves a file that is about to be reverted, or each file in a directory, as a git object, and

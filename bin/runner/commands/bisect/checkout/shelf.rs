@@ -218,6 +218,6 @@ fn exists(path: &Path) -> bool {
 }
 
 /// Whether this path is a directory, and not a symlink to one.
-fn is_directory(path: &Path) -> bool {
+pub(super) fn is_directory(path: &Path) -> bool {
     path.symlink_metadata().is_ok_and(|found| found.is_dir())
 }
