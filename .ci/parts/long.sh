@@ -1,3 +1,3 @@
 # Runs the large versions of slow tests, and all ignored tests that no other part covers.
 need_root
-cargo_test --tests --no-fail-fast -- --ignored --skip pages:: --skip elsewhere:: --skip .md
+cargo_test --tests --no-fail-fast -- --ignored --skip pages:: --skip elsewhere:: --skip .md --skip ten_thousand

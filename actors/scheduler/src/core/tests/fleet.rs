@@ -376,7 +376,7 @@ fn wrong_machines_are_discredited_and_none_of_their_results_counts_unconfirmed()
 }
 
 #[test]
-#[ignore = "slow: .ci/full long"]
+#[ignore = "slow: .ci/full histories"]
 fn wrong_machines_are_discredited_in_ten_thousand_histories() {
     check_wrong_machines(0..10_000);
 }
