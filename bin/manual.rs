@@ -17,9 +17,9 @@ const DEFAULT_DIR: &str = "man1";
 /// Prints completions for a shell.
 #[derive(Debug, Args)]
 pub struct CompletionsArgs {
-    /// The shell [default: from SHELL]. Save the output where the shell looks for completions: for
-    /// bash, ~/.local/share/bash-completion/completions/NAME; for zsh, a file _NAME in a directory
-    /// on fpath; for fish, ~/.config/fish/completions/NAME.fish.
+    /// The shell to print completions for [default: from $SHELL]. Save the output where the shell
+    /// looks for completions: for bash, ~/.local/share/bash-completion/completions/NAME; for zsh, a
+    /// file named _NAME in a directory on fpath; for fish, ~/.config/fish/completions/NAME.fish.
     #[arg(value_name = "SHELL")]
     pub shell: Option<Shell>,
 }

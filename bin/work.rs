@@ -38,7 +38,7 @@ options! {
         pub store_limit: NonZeroU32,
         /// Number of days to keep unused files received from peers.
         pub store_days: NonZeroU16,
-        /// Disk space in GiB for the workspaces of all peers.
+        /// Maximum total disk space for peers' workspaces, in GiB.
         pub workspace_limit: NonZeroU32,
         /// Number of days to keep a peer's workspace after its last connection.
         pub workspace_days: NonZeroU16,
@@ -58,12 +58,13 @@ options! {
         /// Stop a job if free disk space falls below this many MiB. The threshold is capped at 5%
         /// of the disk's size [default: 1024].
         pub min_free_disk: Option<u32>,
-        /// Maximum duration of a job in seconds [default: 21600, six hours].
+        /// Maximum duration of a job in seconds [default: 21600 (six hours)].
         pub max_job_seconds: Option<NonZeroU32>,
         /// Maximum duration of a test in seconds; a test that needs longer is returned to its
         /// client.
         pub max_test_seconds: NonZeroU32,
-        /// Seconds that `peerd stop` and `peerd restart` wait for running tests to finish.
+        /// Number of seconds that `peerd stop` and `peerd restart` wait for running tests to
+        /// finish.
         pub drain: u32,
         /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the safe
         /// variables that the runner forwards.

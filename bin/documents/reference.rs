@@ -13,7 +13,7 @@ static BRACKETED_DEFAULT: LazyLock<Regex> =
 
 /// Matches an option in help text, such as `-j` or `--order=likely`.
 static OPTION: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\B--?[a-zA-Z][a-z0-9-]*(=[a-z0-9_-]+(,[a-z]+)*)?\b").unwrap());
+    LazyLock::new(|| Regex::new(r"\B--?[a-zA-Z][a-z0-9-]*(=[\w-]+(,[a-z]+)*)?\b").unwrap());
 
 /// Matches single-quoted text, capturing what is between the quotes.
 static QUOTATION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\B'([^'`]+)'\B").unwrap());

@@ -74,11 +74,12 @@ pub enum Command {
         #[arg(value_name = "HOST")]
         host: Option<String>,
     },
-    /// Trust a machine's key, and any keys that it approves. Prompts if the key was revoked.
+    /// Trust a machine's key, and any keys that it approves. Asks for confirmation if the key was
+    /// revoked.
     #[command(alias = "trust")]
     Approve {
-        /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or
-        /// a PEM file with a public key.
+        /// Fingerprint of a machine listed by `peerd status` (at least the first 16 digits), or a
+        /// PEM file containing a public key.
         #[arg(value_name = "FINGERPRINT|FILE")]
         key: PathBuf,
 
@@ -88,8 +89,8 @@ pub enum Command {
     },
     /// Stop trusting a key, and block it even if others approve it.
     Revoke {
-        /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a
-        /// unique prefix of at least 6 digits.
+        /// Name of a trusted machine as shown by `peerd status`, or the key's fingerprint (or a
+        /// unique prefix of at least 6 digits).
         #[arg(value_name = "NAME|FINGERPRINT")]
         key: String,
     },
@@ -100,11 +101,11 @@ pub enum Command {
     Status(StatusArgs),
     /// Watch the cluster's machines, runs and trust relationships in the terminal.
     Top,
-    /// Watch the cluster in a browser. Prints and opens a one-time login URL, enabling the page if
-    /// necessary.
+    /// Watch the cluster in a browser. Enables the page if necessary, then prints and opens a
+    /// one-time login URL.
     Web(WebArgs),
-    /// Check the inputs stored for peers and discard damaged files; exit with code 1 if there are
-    /// any. Works with or without the daemon.
+    /// Check the inputs stored for peers and discard damaged files. Exits with code 1 if any are
+    /// found. Works with or without the daemon.
     Verify,
     /// Print completions for a shell.
     Completions(CompletionsArgs),
@@ -115,7 +116,7 @@ pub enum Command {
 /// Options for starting the daemon.
 #[derive(Clone, Debug, Args)]
 pub struct ServeArgs {
-    /// Override a setting in peerd.toml until the daemon stops, such as work.jobs=4. Can be
+    /// Override a peerd.toml setting until the daemon stops, for example work.jobs=4. Can be
     /// repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<Set>,
@@ -160,7 +161,7 @@ pub struct RestartArgs {
 /// The argument of `peerd drain`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DrainState {
-    /// Stop starting new tests.
+    /// Do not start new tests.
     On,
     /// Accept tests again.
     Off,
@@ -200,7 +201,8 @@ pub struct WebArgs {
     #[arg(long)]
     pub no_open: bool,
 
-    /// Print the URL with this port, for `ssh -L PORT:127.0.0.1:9995`. Implies --no-open.
+    /// Use this port in the printed URL, for use with `ssh -L PORT:127.0.0.1:9995`. Implies
+    /// --no-open.
     #[arg(long, value_name = "PORT")]
     pub port: Option<NonZeroU16>,
 }

@@ -135,7 +135,7 @@ options! {
         /// The address to listen on; the host must be 127.0.0.1 or ::1.
         #[serde(deserialize_with = "localhost")]
         pub address: SocketAddr,
-        /// The file with the bearer token for /metrics, relative to the home directory. It must
+        /// File containing the bearer token for /metrics, relative to the home directory. It must
         /// have mode 0600, and is created if it is missing.
         pub metrics_token: PathBuf,
     }

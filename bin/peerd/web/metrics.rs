@@ -37,24 +37,28 @@ fn register_daemon(all: &mut Registry, own: &Overview) {
     );
     all.register_with_unit(
         "start_time",
-        "When the daemon started, in Unix time",
+        "Start time of the daemon, in seconds since the Unix epoch",
         Unit::Seconds,
         gauge(own.since),
     );
     all.register(
         "warnings",
-        "Warnings that `peerd status` shows",
+        "Number of warnings shown by `peerd status`",
         gauge(own.warnings.len()),
     );
     all.register(
         "draining",
-        "1 if the daemon is draining: it starts no new tests for clients",
+        "1 if the daemon is draining (not starting new tests for clients), otherwise 0",
         gauge(own.load.draining),
     );
-    all.register("slots", "Job slots of this machine", gauge(own.jobs));
+    all.register(
+        "slots",
+        "Number of job slots on this machine",
+        gauge(own.jobs),
+    );
     all.register(
         "reserved_slots",
-        "Job slots reserved by local runs",
+        "Number of job slots reserved by local runs",
         gauge(own.load.claimed),
     );
 }
@@ -67,17 +71,17 @@ fn register_work(all: &mut Registry, own: &Activity) {
     ];
     all.register(
         "tests",
-        "Tests that ran on this machine, for clients and local runs",
+        "Number of tests run on this machine, for both clients and local runs",
         counters("outcome", &outcomes),
     );
     all.register(
         "running_tests",
-        "Tests that are running on this machine",
+        "Number of tests currently running on this machine",
         gauge(tests.running),
     );
     all.register(
         "queued_tests",
-        "Client tests waiting for a job slot",
+        "Number of client tests waiting for a job slot",
         gauge(tests.queued),
     );
     let clients = [
@@ -86,12 +90,12 @@ fn register_work(all: &mut Registry, own: &Activity) {
     ];
     all.register(
         "clients",
-        "Runs from other machines that are using this one",
+        "Number of runs from other machines that are using this machine",
         gauges("state", &clients),
     );
     all.register(
         "runs",
-        "Active runs started on this machine",
+        "Number of active runs started on this machine",
         gauge(own.own_runs),
     );
     if let Some(store) = own.store {
@@ -122,10 +126,10 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
             states.iter().filter(|other| **other == state).count(),
         )
     });
-    all.register("peers", "Trusted peers", gauges("state", &peers));
+    all.register("peers", "Number of trusted peers", gauges("state", &peers));
     all.register(
         "strangers",
-        "Known machines that are not trusted",
+        "Number of known machines that are not trusted",
         gauge(cluster.strangers.len()),
     );
     let refused: Vec<_> = cluster
@@ -136,7 +140,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
         .collect();
     all.register(
         "refused_connections",
-        "Connections that were refused",
+        "Number of refused connections",
         counters("port", &refused),
     );
     if let Some(heard) = cluster.overview.discovery {
@@ -149,7 +153,7 @@ fn register_network(all: &mut Registry, cluster: &Cluster) {
         ];
         all.register(
             "datagrams",
-            "Discovery datagrams received",
+            "Number of discovery datagrams received",
             counters("result", &results),
         );
     }

@@ -34,7 +34,7 @@ const OPTIONS: [InertOption; 36] = [
     // V8's run-tests.py.
     inert("--ignition", "", "use --variants=ignition"),
     inert("--ignition-turbofan", "", "use --variants=ignition_turbofan"),
-    inert("--enable-inspector", "", "the inspector suite runs if the build has its shell"),
+    inert("--enable-inspector", "", "the inspector suite runs if its binary has been built"),
     inert("--no-presubmit --nopresubmit", "", "this runner has no presubmit checks"),
     inert("--swarming", "", "-v prints each command"),
     inert("--infra-staging", "", "there is only one runner"),
@@ -64,7 +64,7 @@ const OPTIONS: [InertOption; 36] = [
     inert("--skip-rare-tests-prob", "P", FUZZER),
     // Node's tools/test.py.
     inert("--suite -s", "DIR", "link the directory into test/, or pass its parent to --test-root"),
-    inert("--measure-flakiness", "N", "use --retries=N, or afterwards --rerun-failed --stress=N"),
+    inert("--measure-flakiness", "N", "use --retries=N, or rerun with --rerun-failed --stress=N"),
     inert("-J", "", "all processors are used unless -j is given"),
     inert("--error-reporter", "", "it is enabled if the upstream runner supports it"),
     inert("--snapshot", "", ""),

@@ -65,16 +65,16 @@ options! {
         #[arg(value_name = "TESTS")]
         pub tests: Vec<OsString>,
 
-        /// Read additional TESTS from this file, one per line; # starts a comment.
+        /// Read additional TESTS from this file, one per line. Comments start with #.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         pub test_list: Option<PathBuf>,
 
-        /// Do not run these tests; takes the same forms as TESTS. Can be repeated.
+        /// Exclude these tests, specified in the same way as TESTS. Can be repeated.
         #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
         pub exclude: Vec<OsString>,
 
-        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see
-        /// runner help filter. Can be repeated: a test must match every expression.
+        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow' (see
+        /// 'runner help filter'). Can be repeated: a test must match every expression.
         #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
         pub filter: Vec<String>,
 
@@ -86,7 +86,7 @@ options! {
         #[command(flatten)]
         pub control: Control [group],
 
-        /// Run the Nth of M shards, counted from 1, as in 2/3.
+        /// Run the Nth of M shards, numbered from 1 (for example, 2/3).
         #[arg(long, value_name = "N/M", value_parser = shard, conflicts_with_all = ["shard_count", "node_shard"], help_heading = heading::SELECTION)]
         pub shard: Option<Shard>,
 
@@ -94,20 +94,20 @@ options! {
         #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
         pub shard_count: Option<u32>,
 
-        /// Run the Nth shard, counted from 1. The variables GTEST_TOTAL_SHARDS and
-        /// GTEST_SHARD_INDEX (from 0) override both options.
+        /// Run the Nth shard, numbered from 1. The GTEST_TOTAL_SHARDS and GTEST_SHARD_INDEX
+        /// (zero-based) environment variables override both options.
         #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
         pub shard_run: Option<u32>,
 
-        /// List tests instead of running them. Some suites run a command to do so.
+        /// List tests instead of running them. Some suites run a command to discover their tests.
         #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
 
-        /// Output format of --list, which this option implies.
+        /// Output format for the test list. Implies --list.
         #[arg(long, value_name = "FORMAT", help_heading = heading::LISTING)]
         pub list_format: Option<ListFormat>,
 
-        /// Print the sources of tests instead of running them.
+        /// Print each test's source code instead of running it.
         #[arg(long, help_heading = heading::LISTING)]
         pub cat: bool,
 
@@ -119,12 +119,13 @@ options! {
         #[command(flatten)]
         pub executors: ExecutorOptions [group],
 
-        /// Run only the stress and default variants, and skip tests that are slow or may pass or
-        /// fail.
+        /// Run only the stress and default variants, and skip slow tests and those marked as
+        /// pass-or-fail.
         #[arg(long, conflicts_with = "variants", help_heading = heading::V8)]
         pub quickcheck: bool,
 
-        /// Start tests in random order; SEED repeats an earlier order [default: a new seed].
+        /// Start tests in random order. Pass SEED to reproduce an earlier order [default: a new
+        /// seed].
         #[arg(long, value_name = "SEED", require_equals = true, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::EXECUTION)]
         pub shuffle: Option<Option<u32>>,
 
@@ -132,7 +133,7 @@ options! {
         #[command(flatten)]
         pub special: Special [group],
 
-        /// Run the Nth of M shards, counted from 0.
+        /// Run the Nth of M shards, numbered from 0.
         #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = heading::NODE)]
         pub node_shard: Option<Shard>,
 

@@ -21,16 +21,15 @@ options! {
         /// of 0 repeats until the run is stopped.
         #[arg(long, value_name = "N")]
         pub random_seed_stress_count: Option<u32>,
-        /// Update expected files that differ from what their tests print, and create missing ones.
+        /// Update expected files that differ from the test output, and create missing ones.
         #[arg(short, long)]
         pub update: bool,
         /// Like --update, but exit with code 1 if a file has changed, as V8's runner does.
         #[arg(long)]
         pub regenerate_expected_files: bool,
 
-        /// Run a single test in a debugger, as in --debugger "gdb --args". The value is prepended
-        /// to the test's command. The debugger controls the terminal; there is no timeout and no
-        /// result.
+        /// Run a single test in a debugger, such as 'gdb --args'. The value is prepended to the
+        /// test's command. The debugger controls the terminal; there is no timeout and no result.
         #[arg(long, value_name = "COMMAND", conflicts_with_all = ["list", "list_format", "cat", "until_fail", "no_capture"],
               help_heading = heading::SPECIAL_RUNS)]
         pub debugger: Option<String>,
@@ -41,23 +40,23 @@ options! {
     /// Options that are available on the command line but not in the configuration file.
     #[derive(Clone, Debug, Default, Args)]
     pub struct Control {
-        /// Repeat the tests until a result is unexpected, --total-timeout-sec expires or Ctrl-C is
-        /// pressed. The first unexpected result stops the other tests immediately, unless
+        /// Repeat the tests until one has an unexpected result, --total-timeout-sec expires or
+        /// Ctrl-C is pressed. The first unexpected result stops the other tests immediately, unless
         /// --max-fail is given.
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::REPEATS)]
         pub until_fail: bool,
 
-        /// Stop the run at the first unexpected result: same as --max-fail=1.
+        /// Stop the run at the first unexpected result. Same as --max-fail=1.
         #[arg(long, alias = "bail", conflicts_with = "max_fail", help_heading = heading::EXECUTION)]
         pub fail_fast: bool,
 
-        /// Run only the tests that failed, were flaky or did not run last time in this
-        /// configuration, or in RUN (see runner runs).
+        /// Rerun only the tests that failed, were flaky or did not run. Uses the last results for
+        /// this configuration, or those of RUN (see 'runner runs').
         #[arg(long, alias = "lf", value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = heading::REPEATS)]
         pub rerun_failed: Option<Option<RunRef>>,
 
-        /// Rerun whenever the engine, a test, its expected file or a setting changes, or a test is
-        /// added, until q or Ctrl-C is pressed.
+        /// Watch for new tests and for changes to the engine, tests, expected files or settings,
+        /// and rerun the tests. Press q or Ctrl-C to quit.
         #[arg(short, long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
         pub watch: bool,
 
@@ -76,8 +75,8 @@ options! {
         #[arg(long, requires = "baseline", help_heading = heading::REPEATS)]
         pub baseline_ok: bool,
 
-        /// Open the HTML report in a browser after the run [default file: in the user's cache
-        /// directory].
+        /// Open the HTML report in a browser after the run. By default, the report is written to
+        /// the user's cache directory.
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]
         pub open: bool,
 

@@ -90,8 +90,8 @@ options! {
         pub changing_inputs: Option<ChangingInputs> [key_only],
 
         /// Show native stacks for the first N unexpected crashes and hangs on each machine, using
-        /// gdb, eu-stack or lldb. A crashed test is rerun to capture its stack; 0 disables this
-        /// [default: 5].
+        /// gdb, eu-stack or lldb. A crashed test is rerun to capture its stack. Set to 0 to disable
+        /// stack capture [default: 5].
         #[arg(long, value_name = "N", help_heading = heading::OUTPUT)]
         pub stacks: Option<u32>,
 
@@ -117,9 +117,9 @@ options! {
         #[arg(long, help_heading = heading::EXECUTION)]
         pub no_record: bool,
 
-        /// Sandbox the whole run, for a checkout that you do not trust. The run sees only the
-        /// checkout (--root, or else this directory), the installed system and the paths that you
-        /// specify, and has no network access. A checkout's runner.toml cannot set this.
+        /// Sandbox the entire run. Use this for untrusted checkouts. The run can access only the
+        /// checkout (--root or the current directory), system files and the paths that you specify,
+        /// and has no network access. A checkout's runner.toml cannot set this.
         #[arg(long, help_heading = heading::EXECUTION)]
         pub sandbox: bool [user_only],
 
@@ -128,9 +128,9 @@ options! {
         #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
-        /// Write the tests that did not pass to this file, for --expectations. If the run reads
-        /// this file, update it [default FILE: the project's list. Expectations from imported lists
-        /// are merged into it].
+        /// Write the tests that did not pass to this file, for use with --expectations. If the run
+        /// already uses the file, it is updated in place [default FILE: the project's list.
+        /// Expectations from imported lists are merged into it].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
         pub write_expectations: Option<Option<PathBuf>> [typed_only],
@@ -198,9 +198,9 @@ impl TryFrom<Settings> for Profile {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Flaky {
-    /// As failures: the exit code is 1.
+    /// Count them as failures and exit with code 1.
     Fail,
-    /// As passed, but listed in reports.
+    /// Count them as passes, but list them in reports.
     Pass,
 }
 

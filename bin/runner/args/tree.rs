@@ -17,7 +17,7 @@ options! {
         #[serde(with = "OnePath")]
         pub root: Option<PathBuf>,
 
-        /// Do not read any runner.toml, whether the project's or your own.
+        /// Ignore both the project and user runner.toml files.
         #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
 

@@ -51,7 +51,7 @@ enum HostCommand {
     List,
     /// Print a built-in host. Your own file can build on it with `extends = "KIND"`
     Show {
-        /// The host's name. The node host documents every key.
+        /// The host's name. The file for the node host documents every key.
         #[arg(default_value = "node")]
         kind: String,
     },

@@ -57,8 +57,8 @@ const HOST: &str = "host.toml";
                   small scripts, until one works; with --shell, only that program is tried."
 )]
 pub(crate) struct InitCommand {
-    /// Your engine: a program that runs a JavaScript file [default: a working program whose name
-    /// suggests a shell].
+    /// Path to your engine, a program that runs a JavaScript file [default: a working program whose
+    /// name suggests a shell].
     #[arg(long, value_name = "PATH")]
     shell: Option<PathBuf>,
 

@@ -16,6 +16,6 @@ pub const OTHER_MACHINES: &str = "Other machines";
 pub const EXECUTORS: &str = "ssh, Slurm and Remote Execution";
 pub const TEST262: &str = "test262 on any engine";
 pub const V8: &str = "V8";
-pub const V8_BUILD: &str = "V8's build, if it has no v8_build_config.json";
+pub const V8_BUILD: &str = "V8 builds without v8_build_config.json";
 pub const NODE: &str = "Node.js";
 pub const OLD: &str = "Compatibility with V8's and Node's runners";

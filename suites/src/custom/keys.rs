@@ -15,14 +15,14 @@ use crate::expectations::table::{Expect, OneOrMany};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct SuiteToml {
-    /// How the tests are found.
+    /// How tests are discovered.
     pub kind: RawKind,
-    /// For kind = "files": patterns of test files, relative to `dir`. `*` matches within one
-    /// directory, and `**` across directories.
+    /// For kind = "files": globs that match the test files, relative to `dir`. `*` matches within
+    /// one directory, and `**` across directories.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub files: Option<OneOrMany>,
-    /// For kind = "files": patterns of files that are not tests.
+    /// For kind = "files": globs that match files to exclude from the suite.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub exclude: Option<OneOrMany>,
@@ -38,8 +38,8 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub list: Option<OneOrMany>,
-    /// For kind = "list": whether that command prints a JSON record for each test, instead of only
-    /// its name.
+    /// For kind = "list": whether the `list` command prints a JSON record for each test, instead of
+    /// only its name.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub records: Option<Spanned<bool>>,
@@ -59,10 +59,10 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub dir: Option<Spanned<String>>,
-    /// Flags for `{flags}`.
+    /// Flags to pass to every test through the `{flags}` placeholder.
     #[serde(default)]
     pub flags: Vec<String>,
-    /// Environment variables for tests, the listing command, setup commands and the service.
+    /// Environment variables to set for tests, the `list` command, setup commands and the service.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
     pub env: BTreeMap<Spanned<String>, String>,
@@ -77,7 +77,7 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub timeout_factor: Option<Spanned<f64>>,
-    /// A command that runs once on each machine, before its first test.
+    /// A command that runs once on each machine, before the first test that needs it.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub setup: Option<OneOrMany>,
@@ -94,7 +94,8 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub setup_timeout: Option<Spanned<f64>>,
-    /// Whether tests run in all selected variants, with their flags in `{flags}`.
+    /// Whether to run each test in every selected variant. The variant's flags are added to
+    /// `{flags}`.
     #[serde(default)]
     pub variants: bool,
     /// Additional files and directories that the tests need, relative to the root.
@@ -162,8 +163,8 @@ pub struct Record {
     /// Additional files and directories that the test needs on other machines.
     #[serde(default)]
     pub inputs: Vec<String>,
-    /// An object with keys of `[judge]`, or a list of such objects. With a list, the test passes if
-    /// it satisfies any of them.
+    /// An object with the same keys as `[judge]`, or a list of such objects. With a list, the test
+    /// passes if it satisfies any of them.
     #[serde(default = "one_empty_table")]
     #[cfg_attr(test, schemars(with = "tests::Judges"))]
     pub judge: Listed<toml::Table>,
@@ -194,7 +195,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Listed<T> {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct RawOverride {
-    /// Patterns that select these tests by file, relative to `dir`.
+    /// Globs that match the test files to apply this override to, relative to `dir`.
     pub files: OneOrMany,
     /// The command that runs each of these tests. If several tables match a test, the last one
     /// wins.
@@ -211,7 +212,7 @@ pub struct RawOverride {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct RawReplacement {
-    /// A regular expression.
+    /// A regular expression that matches the text to replace.
     #[cfg_attr(test, schemars(with = "String"))]
     pub pattern: Spanned<String>,
     /// The replacement text. `$1` or `${name}` expands to a capture group, and `$$` to a dollar
@@ -262,15 +263,15 @@ pub enum RawKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct RawJudge {
-    /// The exit code of passing tests: a number, `failure` (any but 0), `abort`, `crash` or `any`
-    /// [default: 0].
+    /// The exit code that a test needs to pass: a number, `failure` (any non-zero code), `abort`,
+    /// `crash` or `any` [default: 0].
     #[cfg_attr(test, schemars(with = "RawExit"))]
     pub exit_code: Option<RawExit>,
     /// Whether to treat an abort as a crash or as an ordinary failure [default: crash, except in V8
     /// and Node.js checkouts].
     #[cfg_attr(test, schemars(with = "RawAbort"))]
     pub abort: Option<RawAbort>,
-    /// The file with the expected output, such as `{dir}/{name}.out`.
+    /// The file containing the expected output, such as `{dir}/{name}.out`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub expected: Option<Spanned<String>>,
     /// How to compare the output with the `expected` file or with comments [default: lines].
@@ -280,7 +281,8 @@ pub struct RawJudge {
     pub stream: RawStream,
     /// Replacements to apply to the output, in order, before it is compared.
     pub replace: Vec<RawReplacement>,
-    /// For tests with a file: rules for source comments that specify the expected output.
+    /// Rules for reading the expected output from comments in a test's source. Only applies to
+    /// tests that have a source file.
     pub comment: Vec<RawComment>,
     /// Regular expressions that standard output must match.
     pub stdout: OneOrMany,
@@ -290,7 +292,8 @@ pub struct RawJudge {
     pub stderr: OneOrMany,
     /// Regular expressions that standard error must not match.
     pub stderr_not: OneOrMany,
-    /// For tests with a file: whether the file has test262 frontmatter.
+    /// Whether test files contain test262 frontmatter. Only applies to tests that have a source
+    /// file.
     #[cfg_attr(test, schemars(with = "bool"))]
     pub test262: Option<Spanned<bool>>,
     /// Treat tests that exit with this code as skipped.
@@ -300,12 +303,12 @@ pub struct RawJudge {
     pub skip_stdout: OneOrMany,
     /// Treat tests as skipped if their standard error matches any of these regular expressions.
     pub skip_stderr: OneOrMany,
-    /// Regular expressions that extract the reason for a failure from the output, using the groups
-    /// `message`, `file` and `line`. They do not affect the result.
+    /// Regular expressions that extract the reason for a failure from the output, using the capture
+    /// groups `message`, `file` and `line`. They do not affect the result.
     pub reasons: OneOrMany,
-    /// What happens if a test leaves processes behind [default: report].
+    /// What to do if a test leaves processes running after it exits [default: report].
     pub leak: RawLeak,
-    /// The format in which standard output reports subtests.
+    /// The format in which tests report their subtests on standard output.
     #[cfg_attr(test, schemars(with = "RawSubtests"))]
     pub subtests: Option<RawSubtests>,
 }
@@ -373,9 +376,10 @@ impl schemars::JsonSchema for RawExit {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RawAbort {
-    /// As an engine crash.
+    /// Treat it as an engine crash.
     Crash,
-    /// As an ordinary failure. An abort with a sanitizer or assertion report is still a crash.
+    /// Treat it as an ordinary failure. An abort with a sanitizer or assertion report is still a
+    /// crash.
     Fail,
 }
 

@@ -25,12 +25,12 @@ use crate::syntax::python::{Diagnostic, Problem, parse};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Expect {
-    /// The tests: names or globs, as on the command line.
+    /// The tests that this table applies to, given as names or globs, as on the command line.
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     tests: Option<OneOrMany>,
     /// Skip tests that use these test262 features. The outcome must be SKIP.
     features: OneOrMany,
-    /// The condition under which the table applies, as in status files.
+    /// The condition under which the table applies, in the same syntax as in status files.
     #[cfg_attr(test, schemars(with = "String"))]
     when: Option<Spanned<String>>,
     /// The expected outcomes. Defaults to FAIL if the table sets nothing else.
@@ -39,7 +39,7 @@ pub struct Expect {
     /// The reason for the expectation.
     #[cfg_attr(test, schemars(with = "String"))]
     reason: Option<String>,
-    /// Flags for the tests.
+    /// Additional flags to pass to the tests.
     flags: Vec<String>,
     /// The timeout in seconds. Not affected by timeout factors.
     #[cfg_attr(test, schemars(with = "f64"))]

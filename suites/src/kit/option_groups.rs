@@ -20,8 +20,8 @@ option_group! {
         pub test_root: Option<PathBuf> [path],
 
         /// Path to a test262 checkout, which is run as the test262 suite. A project's runner.toml
-        /// may only specify a checkout inside the project. A checkout in your user runner.toml is
-        /// used for projects that have no other suites.
+        /// may only specify a checkout inside the project. If your user-level runner.toml specifies
+        /// a checkout, it is used for projects that have no other suites.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub test262: Option<PathBuf> [below_root path],
@@ -43,7 +43,7 @@ option_group! {
         #[arg(long, value_name = "KIND|FILE")]
         pub host: Option<String> [name_or_path],
 
-        /// Directory with the engine's binaries [default: the build directory].
+        /// Directory containing the engine's binaries [default: the build directory].
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub shell_dir: Option<PathBuf> [path],
@@ -127,12 +127,12 @@ option_group! {
         #[arg(long)]
         pub random_gc_stress: bool [history],
 
-        /// V8 runner to emulate; num_fuzzer is run-num-fuzzer.py without its random flags.
+        /// V8 runner to emulate.
         #[arg(long, value_name = "NAME", default_value = "standard_runner")]
         pub framework: Framework [typed_only history],
 
-        /// Make a V8 build with sanitizer coverage write its data to this directory, which must
-        /// exist.
+        /// Write V8's sanitizer coverage data to this existing directory. Requires a build with
+        /// sanitizer coverage.
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub sancov_dir: Option<PathBuf> [typed_only path],
@@ -168,23 +168,23 @@ option_group! {
     /// How a V8 build was configured, for builds without a configuration file.
     #[command(next_help_heading = heading::V8_BUILD)]
     pub struct BuildFlags {
-        /// The build has AddressSanitizer.
+        /// The build has AddressSanitizer enabled.
         #[arg(long)]
         pub asan: bool [typed_only],
 
-        /// The build has MemorySanitizer.
+        /// The build has MemorySanitizer enabled.
         #[arg(long)]
         pub msan: bool [typed_only],
 
-        /// The build has ThreadSanitizer.
+        /// The build has ThreadSanitizer enabled.
         #[arg(long)]
         pub tsan: bool [typed_only],
 
-        /// The build has UndefinedBehaviorSanitizer's vptr checks.
+        /// The build has UndefinedBehaviorSanitizer's vptr checks enabled.
         #[arg(long)]
         pub ubsan_vptr: bool [typed_only],
 
-        /// The build has control-flow integrity checks.
+        /// The build has control-flow integrity checks enabled.
         #[arg(long)]
         pub cfi_vptr: bool [typed_only],
 
@@ -196,11 +196,11 @@ option_group! {
         #[arg(long, alias = "nosnap")]
         pub no_snap: bool [typed_only],
 
-        /// The build has DCHECKs in release mode.
+        /// The build has DCHECKs enabled in release mode.
         #[arg(long)]
         pub dcheck_always_on: bool [typed_only],
 
-        /// The build verifies that runs are predictable.
+        /// The build has V8's predictable-execution checks enabled.
         #[arg(long)]
         pub predictable: bool [typed_only],
 
@@ -422,8 +422,8 @@ pub enum Framework {
     #[default]
     #[value(alias = "default")]
     StandardRunner,
-    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. Passes and timeouts are always
-    /// accepted, regardless of expectations.
+    /// `run-num-fuzzer.py`, with its default flags but not its randomly generated ones. Passes and
+    /// timeouts are always accepted, regardless of expectations.
     NumFuzzer,
 }
 

@@ -51,11 +51,11 @@ pub enum ProgressStyle {
     Ci,
     /// One line per test: its result and name.
     Stream,
-    /// TAP 13, in the format of Node's runner.
+    /// TAP 13, as printed by Node's runner.
     Tap,
     /// Dots, and annotations for GitHub Actions.
     Actions,
-    /// Plain, with --check-deopts.
+    /// Same as plain, but also enables --check-deopts.
     Deopts,
     /// No progress; see also --quiet.
     None,

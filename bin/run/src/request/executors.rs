@@ -29,8 +29,8 @@ table! {
         /// Commands that launch workers. Each must start `runner worker` and connect to its stdin
         /// and stdout. Use `unix:PATH` for a worker that is waiting on a socket.
         commands: Vec<String>,
-        /// Directory with builds of runner for other platforms, named like `runner-aarch64-linux`
-        /// [default: PREFIX/lib/flotilla, if this program is in PREFIX/bin].
+        /// Directory containing builds of runner for other platforms, named like
+        /// `runner-aarch64-linux` [default: PREFIX/lib/flotilla, if this program is in PREFIX/bin].
         worker_binaries: Option<PathBuf>,
         /// Workers started over ssh.
         ssh: SshTable,
@@ -48,8 +48,8 @@ table! {
         listen: Option<Checked<SocketAddr>>,
         /// An identifier shared with this run's workers, such as the CI run number.
         id: Option<String>,
-        /// File that contains the secret; must have mode 0600 [default: the variable
-        /// FLOTILLA_JOIN_SECRET].
+        /// File containing the secret. It must have mode 0600 [default: the FLOTILLA_JOIN_SECRET
+        /// environment variable].
         secret_file: Option<PathBuf>,
     }
 }
@@ -93,7 +93,7 @@ table! {
 table! {
     /// A Remote Execution API server.
     struct RemoteTable {
-        /// `grpc[s]://HOST[:PORT][/INSTANCE]`.
+        /// Server URL, in the form `grpc[s]://HOST[:PORT][/INSTANCE]`.
         url: Option<Checked<RemoteUrl>>,
         /// Number of tests to run on the server concurrently [default: 32].
         jobs: Option<NonZeroU16>,
@@ -101,9 +101,9 @@ table! {
         cache: Option<CacheMode>,
         /// Priority of the actions; on most servers, lower values run sooner.
         priority: i32,
-        /// PEM file with the certificate authorities to trust [default: the system's].
+        /// PEM file containing the certificate authorities to trust [default: the system's].
         ca: Option<PathBuf>,
-        /// PEM file with the client's certificate.
+        /// PEM file containing the client's certificate.
         certificate: Option<PathBuf>,
         /// PEM file containing the client's private key [default: the certificate file].
         key: Option<PathBuf>,

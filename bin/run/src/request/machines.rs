@@ -28,7 +28,7 @@ option_group! {
         pub max_heavy_tests: Option<NonZeroUsize>,
 
         /// Distribute tests to peers (machines that run peerd and trust this one). If peers cannot
-        /// be used, report the reason [default on Linux, if peerd is running].
+        /// be used, report the reason. Enabled by default on Linux when peerd is running.
         #[arg(long, overrides_with = "no_network")]
         pub network: bool [clears "no-network"],
 
@@ -46,8 +46,9 @@ option_group! {
         #[arg(long, value_name = "N")]
         pub local_jobs: Option<usize>,
 
-        /// Use peers only in runs that last longer than this many seconds [default: as soon as they
-        /// are likely to speed up the run, or 0 with --peer or --local-jobs=0].
+        /// Use peers only in runs that last longer than this many seconds. By default, peers are
+        /// used as soon as they are likely to speed up the run, or immediately with --peer or
+        /// --local-jobs=0.
         #[arg(long, value_name = "SECONDS")]
         pub network_min_seconds: Option<u32>,
 
@@ -84,8 +85,8 @@ option_group! {
         #[arg(long, value_name = "NAME")]
         pub env: Vec<String> [secret append],
 
-        /// Directory with this machine's identity (see peerd) [default: FLOTILLA_HOME, or flotilla
-        /// in the user's data directory].
+        /// Directory containing this machine's identity (see peerd) [default: FLOTILLA_HOME, or
+        /// flotilla in the user's data directory].
         #[arg(long, value_name = "DIR")]
         #[serde(with = "OnePath")]
         pub home: Option<PathBuf> [typed_only],
@@ -142,9 +143,9 @@ options! {
         #[arg(long, value_name = "COMMAND", conflicts_with = "no_network")]
         pub launch: Vec<String>,
 
-        /// Also run tests on the workers that connect to this address, such as 0.0.0.0:7000, with
-        /// 'runner worker --join'. Both sides read a secret from FLOTILLA_JOIN_SECRET; 'runner
-        /// worker --new-secret' creates one.
+        /// Listen on this address, such as 0.0.0.0:7000, and also run tests on workers that connect
+        /// using 'runner worker --join'. Both sides read a secret from FLOTILLA_JOIN_SECRET;
+        /// 'runner worker --new-secret' creates one.
         #[arg(long, value_name = "ADDR:PORT", conflicts_with = "no_network")]
         pub listen: Option<Checked<SocketAddr>>,
 
@@ -157,8 +158,8 @@ options! {
         #[serde(with = "OnePath")]
         pub join_secret_file: Option<PathBuf>,
 
-        /// Also run tests on this Remote Execution API server. See the remote table in runner.toml
-        /// for more settings.
+        /// Also run tests on this Remote Execution API server. Further settings go in the
+        /// 'remote' table of runner.toml.
         #[arg(long, value_name = "grpc[s]://HOST[:PORT][/INSTANCE]", conflicts_with = "no_network")]
         pub remote: Option<Checked<RemoteUrl>>,
 

@@ -47,8 +47,8 @@ option_group! {
         #[arg(short, long, overrides_with = "no_quiet")]
         pub quiet: bool [clears "no-quiet"],
 
-        /// Print the usual output, even if an environment variable enables quiet mode, as in V8
-        /// 15.6's runner.
+        /// Print the usual output, even if an environment variable enables quiet mode (V8 15.6's
+        /// runner has such variables).
         #[arg(long)]
         pub no_quiet: bool [clears "quiet"],
 
@@ -88,11 +88,12 @@ option_group! {
         pub no_capture: bool [typed_only],
 
         /// Before the run, print how many tests are expected to pass, fail and so on. With --list,
-        /// run nothing.
+        /// no tests are run.
         #[arg(long)]
         pub report: bool [typed_only],
 
-        /// Before the run, print status file rules that match no test. With --list, run nothing.
+        /// Before the run, print status file rules that match no test. With --list, no tests are
+        /// run.
         #[arg(long)]
         pub warn_unused: bool [typed_only],
 
@@ -121,12 +122,12 @@ option_group! {
         #[arg(long, value_name = "NAME")]
         pub junittestsuite: Option<String>,
 
-        /// Write results to this file as TAP, while the tests run.
+        /// Write results to this file in TAP format while the tests run.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub logfile: Option<PathBuf> [below_root],
 
-        /// How many of the slowest tests to list in --time and --json-report [default: 100].
+        /// Number of slowest tests to list in --time and --json-report [default: 100].
         #[arg(long, value_name = "N")]
         pub slow_tests_cutoff: Option<usize>,
 
@@ -135,13 +136,13 @@ option_group! {
         #[serde(with = "OnePath")]
         pub ci_test_completion: Option<PathBuf> [typed_only],
 
-        /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
+        /// Write the outcome of every attempt to this file in Chromium's JSON Test Results Format
+        /// (version 3).
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub flakiness_results: Option<PathBuf> [typed_only],
 
-        /// Write the results of the Web Platform Tests to this file, as JSON in the format of
-        /// wpt.fyi.
+        /// Write Web Platform Tests results to this file in the JSON format used by wpt.fyi.
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub wptreport: Option<PathBuf> [typed_only],
@@ -178,8 +179,8 @@ option_group! {
         #[serde(with = "OnePath")]
         pub html: Option<PathBuf> [typed_only],
 
-        /// Write the events of the run to this file as they happen, one JSON object per line.
-        /// With -, they go to standard output, and everything else to standard error.
+        /// Stream run events to this file, one JSON object per line. If FILE is '-', events go to
+        /// standard output and all other output goes to standard error.
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
         #[serde(with = "OnePath")]
         pub events: Option<PathBuf> [typed_only],
@@ -195,7 +196,8 @@ option_group! {
         #[serde(with = "OnePath")]
         pub log_system_memory: Option<PathBuf> [typed_only],
 
-        /// Save each test to this directory as the engine runs it, with the harness prepended.
+        /// Save the source that the engine runs for each test to this directory, with the harness
+        /// prepended.
         #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
         #[serde(with = "OnePath")]
         pub keep_compiled: Option<PathBuf> [typed_only],

@@ -48,14 +48,14 @@ option_group! {
         #[serde(with = "OnePath")]
         pub outdir: Option<PathBuf>,
 
-        /// Target architecture. Must match the build. If there is no build, it determines which
-        /// status file rules apply. Pass a comma-separated list to test every combination of
+        /// Target architecture. Must match the build. If there is no build, this option determines
+        /// which status file rules apply. Pass a comma-separated list to test every combination of
         /// architecture and mode.
         #[arg(long, value_name = "ARCH")]
         pub arch: Option<String>,
 
-        /// Build mode, debug or release. If there is no build, it determines which status file
-        /// rules apply. Accepts a comma-separated list.
+        /// Build mode, debug or release. If there is no build, this option determines which status
+        /// file rules apply. Accepts a comma-separated list.
         #[arg(short, long, value_name = "MODE")]
         pub mode: Option<String>,
 
@@ -67,7 +67,8 @@ option_group! {
         #[arg(long, conflicts_with_all = ["outdir", "buildbot"], help_heading = heading::V8)]
         pub gn: bool [typed_only],
 
-        /// Look for builds in OUTDIR/MODE, with MODE as given (Release), as on V8's bots.
+        /// Look for builds in OUTDIR/MODE, like V8's bots. MODE is used verbatim (for example,
+        /// Release).
         #[arg(long, help_heading = heading::V8)]
         pub buildbot: bool [typed_only],
     }

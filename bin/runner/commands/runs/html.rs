@@ -13,7 +13,7 @@ use crate::runner::commands::error::CommandError;
 
 #[derive(Debug, Args)]
 pub struct ReportArgs {
-    /// The run: its number, last, last~N, an exported run, or an event log.
+    /// A run number, `last`, `last~N`, or the path to an exported run or event log.
     #[arg(default_value_t)]
     run: RunRef,
     /// The file to write. It is self-contained and works offline [default: run-N.html].
@@ -31,7 +31,7 @@ pub struct ReportArgs {
 
 #[derive(Debug, Args)]
 pub struct TraceArgs {
-    /// The run: its number, last, last~N, an exported run, or an event log.
+    /// A run number, `last`, `last~N`, or the path to an exported run or event log.
     #[arg(default_value_t)]
     run: RunRef,
     /// The file to write, for ui.perfetto.dev or chrome://tracing [default: run-N.trace.json].

@@ -72,11 +72,11 @@ enum RunsCommand {
     Report(ReportArgs),
     /// Write the timeline of a run for Perfetto
     Trace(TraceArgs),
-    /// Compare the results of two runs, as runner diff does
+    /// Compare the results of two runs, like `runner diff`
     Diff(DiffArgs),
     /// Write a run to a zip file
     Export {
-        /// The run: its number, last or last~N.
+        /// A run number, `last` or `last~N`.
         #[arg(default_value_t)]
         run: RunRef,
         /// The file to write [default: run-N.zip].

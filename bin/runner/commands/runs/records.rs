@@ -24,7 +24,7 @@ use crate::runner::resolve::{Mode, Refusal, ResolveError, print_note, resolve};
 pub struct RecordLocationArgs {
     #[command(flatten)]
     tree: TreeArgs,
-    /// Directory that contains the suites.
+    /// Directory containing the suites.
     #[arg(long, value_name = "DIR")]
     test_root: Option<PathBuf>,
     #[command(flatten)]

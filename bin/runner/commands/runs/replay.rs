@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub struct ReplayArgs {
-    /// The run: its number, last, last~N, an exported run, or an event log.
+    /// A run number, `last`, `last~N`, or the path to an exported run or event log.
     #[arg(default_value_t)]
     run: RunRef,
     /// If the run is in progress, follow it until it finishes.
@@ -66,7 +66,7 @@ pub struct ReplayArgs {
 
     #[command(flatten)]
     reports: ReportOptions,
-    /// Write a new list of the tests that did not pass to this file, for --expectations.
+    /// Write the tests that did not pass to FILE as a new list, for use with --expectations.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     write_expectations: Option<PathBuf>,
     /// Disable GitHub Actions annotations and the job summary.

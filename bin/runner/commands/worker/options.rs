@@ -25,14 +25,14 @@ pub struct WorkerCommand {
     #[arg(short, long, value_name = "N")]
     pub jobs: Option<u16>,
 
-    /// Directory that caches inputs between runs [default: ~/.cache/flotilla/worker/HOSTNAME; for
-    /// root without confinement, /var/cache/flotilla/worker/HOSTNAME].
+    /// Directory in which to cache inputs between runs [default: ~/.cache/flotilla/worker/HOSTNAME,
+    /// or /var/cache/flotilla/worker/HOSTNAME for root without confinement].
     #[arg(long, value_name = "DIR")]
     pub store: Option<PathBuf>,
 
     /// Override a setting in peerd's 'work' section, such as work.confine=full. Can be repeated.
     /// Variables such as FLOTILLA_WORK__CONFINE work too. By default, tests are fully confined
-    /// where possible, and otherwise not at all; work.confine is the minimum that the worker
+    /// where possible and unconfined otherwise. work.confine sets the minimum level that the worker
     /// accepts.
     #[arg(long, value_name = "work.KEY=VALUE")]
     pub set: Vec<String>,
@@ -47,11 +47,11 @@ pub struct WorkerCommand {
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "socket", value_parser = host_and_port)]
     pub join: Vec<String>,
 
-    /// The --join-id of that runner.
+    /// The --join-id of the runner to join.
     #[arg(long, value_name = "ID", requires = "join")]
     pub join_id: Option<String>,
 
-    /// Read the secret from this file instead, which must have mode 0600.
+    /// Read the secret from this file instead. The file must have mode 0600.
     #[arg(long, value_name = "FILE", requires = "join")]
     pub join_secret_file: Option<PathBuf>,
 

@@ -122,13 +122,13 @@ forms! {
     struct TestForm {
         /// The suite, such as `mjsunit`.
         suite: String,
-        /// The test within the suite.
+        /// The test's name within the suite.
         name: String,
         /// The variant. Empty for a test that is skipped in all variants.
         variant: String,
     } optional {
-        /// Whatever else distinguishes runs of the same test: test262's `strict`, the build, or the
-        /// round.
+        /// Anything else that distinguishes runs of the same test: test262's `strict`, the build,
+        /// or the round.
         detail: Option<String>,
         /// Whether this is the project's only variant, in which case reports omit it from the name.
         is_only_variant: bool,
@@ -394,7 +394,7 @@ bodies! {
     "test_slow" => TestSlow(SlowForm),
     /// An attempt had an unexpected outcome, and the test will run again.
     "test_rerun" => TestRerun(Box<ResultForm>),
-    /// A test finished with its final result. Emitted at most once per `key`.
+    /// A test finished, and its result is final. Emitted at most once per `key`.
     "test_finished" => TestFinished(Box<ResultForm>),
     /// A peer's status in the run changed.
     "peer_changed" => PeerChanged(PeerForm),
@@ -404,11 +404,11 @@ bodies! {
     "notice" => Notice(NoticeForm),
     /// The run was paused with Ctrl-Z.
     "run_paused" => RunPaused(EmptyForm),
-    /// The run is stopping early, and will not start any more tests.
+    /// The run is stopping early and will not start any more tests.
     "run_stopping" => RunStopping(StopForm),
     /// A test was skipped. Emitted after all test results.
     "test_skipped" => TestSkipped(SkippedForm),
-    /// A listed test has no result. Emitted after all test results.
+    /// A test was listed but produced no result. Emitted after all test results.
     "test_not_run" => TestNotRun(NotRunForm),
     /// The run finished. Always the last line, unless the run was killed.
     "run_finished" => RunFinished(EndForm),
