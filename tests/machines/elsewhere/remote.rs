@@ -31,24 +31,38 @@ fn the_reports_are_those_of_a_local_run() {
 fn a_server_that_is_killed_gives_no_verdict() {
     let mut site = site();
     let tree = sleepers();
-    let start = |site: &mut Site, args: &[&str]| {
+    let start = |site: &mut Site, tree: &Fixture, args: &[&str]| {
         let run = Running::until(site.runner(&tree.root(), args), "(on 10.77.0.11:50051)");
         site.run("pkill -KILL -f 'bgd server'");
         run
     };
     // The server comes back.
-    let run = start(&mut site, &THERE);
+    let run = start(&mut site, &tree, &THERE);
     site.run("start_server");
     says(&run.end(), 0, &[ALL_PASSED]);
-    // This machine takes over.
-    says(
-        &start(&mut site, &[THERE[0], THERE[1], "--local-jobs=1"]).end(),
-        0,
-        &[ALL_PASSED],
+    // This machine takes over. Its tests wait until the server is killed, or else they could all
+    // finish before the server is ready. For the same reason, it can't confirm the server's results.
+    let gated = Fixture::new();
+    let script = format!(
+        "while [ . -ef '{}' ] && [ ! -e killed ]; do sleep 0.1; done; sleep 0.2",
+        gated.root().display()
     );
+    for number in 0..30 {
+        gated.test(&format!("t{number}"), &script);
+    }
+    let args = [
+        THERE[0],
+        THERE[1],
+        "--local-jobs=1",
+        "--confirm-failures=off",
+    ];
+    let run = start(&mut site, &gated, &args);
+    gated.file("killed", "");
+    says(&run.end(), 0, &[ALL_PASSED]);
     // Nothing does.
     site.run("start_server");
-    let ran = start(&mut site, &[&THERE[..], &["--infra-wait=1"]].concat()).end();
+    let args = [&THERE[..], &["--infra-wait=1"]].concat();
+    let ran = start(&mut site, &tree, &args).end();
     says(&ran, 5, &["not run"]);
     assert!(!ran.stdout().contains("FAIL"), "{}", ran.all());
     site.until_idle();
