@@ -553,6 +553,27 @@ fn fuzzers_have_the_directories_of_their_version() {
     );
 }
 
+/// Regression: the built-in list applied without a warning, so added fuzzers silently didn't run.
+#[test]
+fn a_computed_list_of_fuzzers_is_reported_in_a_known_version() {
+    let is_reported = |config: &str| {
+        let files = [
+            ("test/fuzzer/fuzzer.status", NO_RULES),
+            ("test/fuzzer/json/a", ""),
+            ("test/fuzzer/testcfg.py", config),
+        ];
+        let root = tree_of((13, 8), &[], &files);
+        open(&root, &["fuzzer"]).gaps().not_understood_count > 0
+    };
+    assert!(!is_reported("class Suite:\n  SUB_TESTS = ('json',)\n"));
+    assert!(is_reported("class Suite:\n  SUB_TESTS = ('json', MINE)\n"));
+    assert!(is_reported(
+        "class Suite:\n  SUB_TESTS = ('json',) + MINE\n"
+    ));
+    assert!(is_reported("SUB_TESTS = find_fuzzers()\n"));
+    assert!(is_reported("SUB_TESTS = ['json\n"));
+}
+
 #[test]
 fn mkgrokdump_is_judged_by_plausibility_from_11_7_on() {
     let judge = |version| {

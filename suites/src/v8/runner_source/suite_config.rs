@@ -20,6 +20,8 @@ pub struct SuiteConfig {
     pub excluded_dirs: Option<Vec<String>>,
     /// The directories of a fuzzer's data (SUB_TESTS).
     pub sub_tests: Option<Vec<String>>,
+    /// Whether the file defines SUB_TESTS in a way that could not be read.
+    pub has_unreadable_sub_tests: bool,
     /// The variants that tests run in besides `default` (ADDITIONAL_VARIANTS).
     pub additional_variants: Option<Vec<String>>,
     /// The flags of tests that belong to no proposal (`default_flags`).
@@ -40,7 +42,13 @@ impl SuiteConfig {
     fn parse(source: &str, file: &Path) -> (Self, Vec<String>) {
         let module = match Module::read(file, source) {
             Ok(module) => module,
-            Err(problem) => return (Self::default(), vec![format!("{problem}; ignored")]),
+            Err(problem) => {
+                let config = Self {
+                    has_unreadable_sub_tests: source.contains("SUB_TESTS"),
+                    ..Self::default()
+                };
+                return (config, vec![format!("{problem}; ignored")]);
+            }
         };
         let tokens = tokens(source);
         let mut problems = Vec::new();
@@ -64,6 +72,14 @@ impl SuiteConfig {
         let sub_tests = table("SUB_TESTS").or_else(|| sub_tests_of_class(&tokens));
         let additional_variants = table("ADDITIONAL_VARIANTS");
         let default_flags = table("default_flags");
+        let has_unreadable_sub_tests =
+            sub_tests.is_none() && after(&tokens, "SUB_TESTS =").is_some();
+        if has_unreadable_sub_tests {
+            problems.push(format!(
+                "{}: cannot read SUB_TESTS; only the built-in list of fuzzers is used",
+                file.display()
+            ));
+        }
         let mut excluded = |name| {
             let found = returned(&tokens, name, &module);
             if found.is_none()
@@ -85,6 +101,7 @@ impl SuiteConfig {
                 excluded_files,
                 excluded_dirs,
                 sub_tests,
+                has_unreadable_sub_tests,
                 additional_variants,
                 default_flags,
             },
@@ -95,8 +112,14 @@ impl SuiteConfig {
 
 /// Reads `SUB_TESTS = ('a', 'b')` from the suite's class, where older versions of V8 define it.
 fn sub_tests_of_class(tokens: &[Token<'_>]) -> Option<Vec<String>> {
+    const OPENING: &str = "SUB_TESTS = (";
+    let elements = between(tokens, OPENING)?;
+    let rest = after(tokens, OPENING)?.get(elements.len() + 1..)?;
+    if !is_end_of_statements(rest) {
+        return None;
+    }
     let mut names = Vec::new();
-    for token in between(tokens, "SUB_TESTS = (")? {
+    for token in elements {
         match token {
             Token::Str(name) => names.push(name.clone()),
             Token::Op(",") => {}
@@ -121,12 +144,9 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
     if rest.starts_with(&bare_tokens("if self.test_config.noi18n else set()")) {
         return Some(Vec::new());
     }
-    // The function must end here: more tokens, such as a condition, would change the value.
-    let ends = match rest.first() {
-        None | Some(Token::End | Token::Op("@")) => true,
-        Some(Token::Name(word)) => matches!(*word, "def" | "class"),
-        Some(_) => false,
-    };
+    if !is_end_of_statements(rest) {
+        return None;
+    }
     let mut found = Vec::new();
     for token in elements {
         match token {
@@ -139,7 +159,17 @@ fn returned(tokens: &[Token<'_>], name: &str, module: &Module) -> Option<Vec<Str
             _ => return None,
         }
     }
-    ends.then_some(found)
+    Some(found)
+}
+
+/// Whether `rest`, the tokens after a literal, is empty or starts the next definition. Anything
+/// else, such as a condition or an operator, could change the value.
+fn is_end_of_statements(rest: &[Token<'_>]) -> bool {
+    match rest.first() {
+        None | Some(Token::End | Token::Op("@")) => true,
+        Some(Token::Name(word)) => matches!(*word, "def" | "class"),
+        Some(_) => false,
+    }
 }
 
 #[cfg(test)]
@@ -195,7 +225,7 @@ mod tests {
         assert_eq!(config.default_flags, strings(&["--x"]));
         let (config, problems) =
             SuiteConfig::parse("SUB_TESTS = f()\n", Path::new("test/fuzzer/testcfg.py"));
-        assert_eq!(config, SuiteConfig::default());
+        assert_eq!(config.sub_tests, None);
         assert!(
             problems[0].starts_with("test/fuzzer/testcfg.py:1:13: calls are not supported"),
             "{problems:?}"

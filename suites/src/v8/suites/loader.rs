@@ -145,6 +145,11 @@ impl SuiteOpener<'_> {
         } else {
             Vec::new()
         };
+        // In known versions, the built-in tables cover whatever could not be read, so problems are
+        // reported only for newer trees. Every known version has a literal list of fuzzers, though.
+        if !reading.variables.allows_unknown() && !config.has_unreadable_sub_tests {
+            problems.clear();
+        }
         let mut suite = self.suite(program, config, listed);
         let path = unknown_code(tree, name, &suite.config_file());
         let unknown_judging = unknown_judging(tree, name, &suite.config_file());
@@ -158,13 +163,7 @@ impl SuiteOpener<'_> {
             missing,
             unknown: path.map(|path| UnknownCode { path, unreadable }),
             unknown_judging,
-            // In known versions, the built-in tables cover whatever could not be read, so problems
-            // are reported only for newer trees.
-            not_understood: if reading.variables.allows_unknown() {
-                problems
-            } else {
-                Vec::new()
-            },
+            not_understood: problems,
             ..Opened::default()
         })
     }
