@@ -7,7 +7,8 @@ use flotilla_messages::{Checks, CompareBy, Replacement, Stream};
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::filecheck;
-use crate::line_reader::{Comparison, LineEnds, LineJudge, LineReader};
+use crate::line_reader::{Comparison, LineJudge, LineReader};
+use crate::line_splitter::LineEnds;
 use crate::printed::{CheckResult, Printed};
 use crate::search::MAX_COMPILED_BYTES;
 use crate::text::{rstrip, split_lines, with_any_line_end};

@@ -30,6 +30,7 @@ mod grokdump;
 mod identity;
 mod judging;
 mod line_reader;
+mod line_splitter;
 mod lines;
 mod masks;
 pub mod node;

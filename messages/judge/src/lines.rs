@@ -127,7 +127,8 @@ fn is_ignored(line: &[u8], rules: LineRules) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::line_reader::{LineEnds, LineReader};
+    use crate::line_reader::LineReader;
+    use crate::line_splitter::LineEnds;
 
     const RULES: LineRules = LineRules {
         comments: true,

@@ -12,7 +12,8 @@ use flotilla_messages::judge::{Checks, Judge, Stream};
 use regex::Regex;
 
 use crate::golden::Golden;
-use crate::line_reader::{LineEnds, LineJudge, LineReader};
+use crate::line_reader::{LineJudge, LineReader};
+use crate::line_splitter::LineEnds;
 use crate::search::{First, Searches, WordSearch};
 use crate::text::{is_space, pattern_of, strip};
 use crate::{allocations, checks, crash, exception, grokdump, lines, node, template, test262};

@@ -163,7 +163,8 @@ pub(super) fn is_ignored(line: &[u8], rules: &TemplateRules) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::line_reader::{LineEnds, LineReader};
+    use crate::line_reader::LineReader;
+    use crate::line_splitter::LineEnds;
 
     fn rules() -> TemplateRules {
         TemplateRules {

@@ -17,7 +17,6 @@ use crate::judging::{PASS, because};
 mod driver;
 mod records;
 mod rejections;
-mod splitter;
 mod tap;
 mod unexpected;
 

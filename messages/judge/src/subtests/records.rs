@@ -22,8 +22,8 @@ use flotilla_messages::{Captured, Exit, Judge, Service, Subtest, SubtestStatus};
 use memchr::memmem;
 
 use super::rejections::Rejections;
-use super::splitter::{Keep, LineSplitter};
 use super::tap::TapReader;
+use crate::line_splitter::{Keep, LineSplitter};
 
 /// The prefix of the marker in the driver's first line.
 pub(super) const BEGIN: &[u8] = b"Flotilla:Subtests:";
@@ -90,12 +90,12 @@ impl Records {
             Some(_) => Keep::Start,
             None => Keep::End,
         };
-        for line in self.lines.split(bytes, keep) {
-            self.read_line(line.trim_ascii_end());
-        }
+        let mut lines = std::mem::take(&mut self.lines);
+        lines.split(bytes, keep, |line, _| self.read_line(line.trim_ascii_end()));
+        self.lines = lines;
     }
 
-    /// Adds the rejections from stderr. Only applies if [`Self::checks_stderr`] is set.
+    /// Adds the rejections from stderr. Call this only if [`Self::checks_stderr`] is set.
     pub fn add_rejections(&mut self, rejections: Rejections) {
         self.rejections = rejections.finish();
         self.exceeds_limits |= self.rejections.len() > MAX_ERRORS;

@@ -4,7 +4,7 @@
 use flotilla_messages::Subtest;
 
 use super::records::MAX_ERRORS;
-use super::splitter::{Keep, LineSplitter};
+use crate::line_splitter::{Keep, LineSplitter};
 
 /// How runtimes describe a rejected promise, in lower case.
 const PHRASES: [&str; 3] = [
@@ -35,9 +35,11 @@ pub struct Rejections {
 impl Rejections {
     /// Processes the next bytes of stderr.
     pub fn read(&mut self, bytes: &[u8]) {
-        for line in self.lines.split(bytes, Keep::Start) {
-            self.read_line(String::from_utf8_lossy(&line).trim_end());
-        }
+        let mut lines = std::mem::take(&mut self.lines);
+        lines.split(bytes, Keep::Start, |line, _| {
+            self.read_line(String::from_utf8_lossy(line).trim_end());
+        });
+        self.lines = lines;
     }
 
     /// Returns the errors. Their names may repeat.
