@@ -176,8 +176,15 @@ fn comparable_junit(file: &Path) -> Vec<String> {
 /// Returns a tree of 30 tests that pass after 0.2 s.
 fn sleepers() -> Fixture {
     let tree = Fixture::new();
-    (0..30).for_each(|number| tree.test(&format!("t{number}"), "sleep 0.2"));
+    add_tests(&tree, "sleep 0.2");
     tree
+}
+
+/// Adds 30 tests that run `script`.
+fn add_tests(tree: &Fixture, script: &str) {
+    for number in 0..30 {
+        tree.test(&format!("t{number}"), script);
+    }
 }
 
 /// What the summary says if all of them have passed.

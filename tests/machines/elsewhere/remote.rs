@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::site::Site;
-use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
+use super::{ALL_PASSED, Running, add_tests, command, is_as_here, sleepers};
 use support::{self, Fixture, Ran, says};
 
 const THERE: [&str; 3] = [
@@ -47,9 +47,7 @@ fn a_server_that_is_killed_gives_no_verdict() {
         "while [ . -ef '{}' ] && [ ! -e killed ]; do sleep 0.1; done; sleep 0.2",
         gated.root().display()
     );
-    for number in 0..30 {
-        gated.test(&format!("t{number}"), &script);
-    }
+    add_tests(&gated, &script);
     let args = [
         THERE[0],
         THERE[1],
