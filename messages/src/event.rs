@@ -109,6 +109,8 @@ pub enum PeerRole {
     Joined {
         /// Size of the packs that it was sent before it joined, in bytes.
         sent: u64,
+        /// The most tests that it runs at once. `None` if an event log doesn't record it.
+        slots: Option<usize>,
     },
     /// The peer is not running tests for now, because it is untrusted, offline, busy or not needed.
     /// This is not mentioned in the summary.

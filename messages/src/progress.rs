@@ -272,7 +272,7 @@ impl Progress {
                 });
             }
             PeerRole::Asked => share.or_default().asked = true,
-            PeerRole::Joined { sent } => {
+            PeerRole::Joined { sent, .. } => {
                 let share = share.or_default();
                 // The peer may be rejoining after it dropped out.
                 share.sent = Some(share.sent.unwrap_or_default() + *sent);

@@ -571,8 +571,19 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEventKind::Connected => self.handle(Input::Connected(peer), context),
             ProxyEventKind::Worked => self.handle(Input::Worked(peer), context),
             ProxyEventKind::Waits { ahead } => self.handle(Input::Waits { peer, ahead }, context),
-            ProxyEventKind::Joined { key, sent, after } => {
-                self.handle(Input::Joined { peer, sent, after }, context);
+            ProxyEventKind::Joined {
+                key,
+                slots,
+                sent,
+                after,
+            } => {
+                let joined = Input::Joined {
+                    peer,
+                    slots,
+                    sent,
+                    after,
+                };
+                self.handle(joined, context);
                 self.seed_rate(executor, key);
                 // Only record the join time of a daemon. A worker may have waited in a queue, which
                 // would distort the estimate.

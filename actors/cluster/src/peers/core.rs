@@ -76,6 +76,8 @@ pub enum Input {
     Joined {
         /// The peer's number.
         peer: usize,
+        /// The peer's number of job slots.
+        slots: usize,
         /// Bytes of packs that were sent to the peer.
         sent: u64,
         /// The time since dialling started.
@@ -409,7 +411,12 @@ impl PeersCore {
                 self.reasons.push(why);
                 self.report_remaining_peers(effects);
             }
-            Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
+            Input::Joined {
+                peer,
+                slots,
+                sent,
+                after,
+            } => self.joined(now, peer, slots, sent, after, effects),
             Input::Connected(peer) => {
                 self.connected_waiting.insert(peer);
             }
@@ -626,6 +633,7 @@ impl PeersCore {
         &mut self,
         now: Instant,
         number: usize,
+        slots: usize,
         sent: u64,
         after: Duration,
         effects: &mut Vec<Effect>,
@@ -653,7 +661,10 @@ impl PeersCore {
                 after.as_secs_f64()
             ),
         };
-        effects.push(peer.role(PeerRole::Joined { sent }));
+        effects.push(peer.role(PeerRole::Joined {
+            sent,
+            slots: Some(slots),
+        }));
         effects.push(Effect::Notice(text));
     }
 

@@ -171,10 +171,11 @@ pub enum ProxyEventKind {
     /// Emitted at most once a second. If any progress was reported, a final event with equal
     /// numbers follows when the peer joins or the proxy ends.
     Sending { sent: u64, total: u64 },
-    /// The peer has joined the run. `after` is the time since dialling started, and `sent` is the
-    /// bytes of packs sent.
+    /// The peer has joined the run. `after` is the time since dialling started, `sent` is the bytes
+    /// of packs sent, and `slots` is the peer's number of job slots.
     Joined {
         key: Option<Fingerprint>,
+        slots: usize,
         sent: u64,
         after: Duration,
     },
@@ -404,6 +405,7 @@ impl PeerProxy {
         });
         self.report(ProxyEventKind::Joined {
             key: self.key(),
+            slots: self.slots,
             sent: self.transfer.packed(),
             after: self.begun.elapsed(),
         });

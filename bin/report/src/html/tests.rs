@@ -9,7 +9,7 @@ use flotilla_messages::{
 use insta::assert_snapshot;
 
 use super::{AboutRun, HtmlReport};
-use crate::html::timeline::{Timeline, trace};
+use crate::html::timeline::{Timeline, Track, trace};
 use crate::record::RunState;
 use crate::results::context::Context;
 use crate::tests::reporters::Known;
@@ -49,9 +49,8 @@ fn the_data_of_a_page() {
     assert_snapshot!(data.replace("},", "},\n").replace("],\"", "],\n\""));
 }
 
-/// Returns the attempts that result from these events, with all times in milliseconds.
-fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
-    let mut timeline = timeline();
+/// Returns the tracks that result from these events, whose times are in milliseconds.
+fn tracks(mut timeline: Timeline, events: Vec<(u64, EventKind)>) -> Vec<Track> {
     for (millis, kind) in events {
         let elapsed = Duration::from_millis(millis);
         timeline.event(&Event {
@@ -61,8 +60,13 @@ fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
             kind,
         });
     }
+    timeline.tracks()
+}
+
+/// Returns the attempts that result from these events, with all times in milliseconds.
+fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
     let mut attempts = Vec::new();
-    for track in timeline.tracks() {
+    for track in tracks(timeline(), events) {
         for span in track.slots.iter().flatten() {
             let verdict = span.verdict.map_or("-", |verdict| verdict.as_str());
             attempts.push(format!(
@@ -76,11 +80,11 @@ fn attempts(events: Vec<(u64, EventKind)>) -> Vec<String> {
     attempts
 }
 
-fn started_on_bob() -> EventKind {
+fn started_on_bob(test: u64) -> EventKind {
     let name = tests::case("a").name;
     let place = Place::Peer("bob".into());
     EventKind::Started {
-        test: CaseId(1),
+        test: CaseId(test),
         name,
         place,
         timeout: Duration::MAX,
@@ -100,7 +104,7 @@ fn placed_here(why: Why) -> EventKind {
 fn an_attempt_that_does_not_count_lasts_as_long_as_it_was_believed_to_run() {
     let after = |event| {
         attempts(vec![
-            (10, started_on_bob()),
+            (10, started_on_bob(1)),
             (50, event),
             (90, finished(report(1, "a", Outcome::Pass, 20))),
         ])
@@ -127,6 +131,35 @@ fn an_attempt_that_does_not_count_lasts_as_long_as_it_was_believed_to_run() {
     );
 }
 
+/// Regression: each result that awaited confirmation could add a slot to its peer.
+#[test]
+fn a_peer_gets_no_more_slots_than_it_joined_with() {
+    let finished_on_bob = |test| {
+        let mut report = report(test, "a", Outcome::Pass, 10);
+        report.place = Place::Peer("bob".into());
+        finished(report)
+    };
+    let slots_of_bob = |local_slots| {
+        let joined = PeerRole::Joined {
+            sent: 0,
+            slots: Some(1),
+        };
+        // One batch reports both tests, but the first result is held back.
+        let events = vec![
+            (0, peer("bob", joined)),
+            (100, started_on_bob(1)),
+            (101, started_on_bob(2)),
+            (102, finished_on_bob(2)),
+            (300, finished_on_bob(1)),
+        ];
+        let timeline = Timeline::new("here".into(), local_slots);
+        tracks(timeline, events)[0].slots.len()
+    };
+    assert_eq!(slots_of_bob(Some(4)), 1);
+    // In merged shards, the two attempts may really have different clocks.
+    assert_eq!(slots_of_bob(None), 2);
+}
+
 #[test]
 fn an_attempt_whose_rerun_is_called_off_is_shown_once() {
     let failed = report(1, "a", Outcome::Fail, 20);
@@ -147,7 +180,11 @@ fn a_failure_that_waited_for_its_confirmation_did_not_run_until_its_peer_was_los
     );
     let confirmation = placed_here(Why::Confirmation { peer: "bob".into() });
     assert_eq!(
-        attempts(vec![(10, started_on_bob()), (50, lost), (60, confirmation)]),
+        attempts(vec![
+            (10, started_on_bob(1)),
+            (50, lost),
+            (60, confirmation)
+        ]),
         ["bob 10..10 -"]
     );
 }

@@ -5,6 +5,9 @@
 //! and its end may appear simultaneous. However, their order is preserved and durations are exact.
 //! The order therefore determines the slot, and each attempt is placed at the latest time at which
 //! it could have run there.
+//!
+//! The exception is a peer's result that awaits confirmation: its end is reported out of order. Only
+//! the machine's number of slots then shows that the next attempt ran in the same slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -68,6 +71,8 @@ struct SeenMachine {
     /// When the peer started preparing, and the bytes sent to it since.
     transfer: Option<(Duration, u64)>,
     has_joined: bool,
+    /// The largest number of slots that the peer has joined with.
+    slots: Option<usize>,
 }
 
 impl SeenMachine {
@@ -126,8 +131,10 @@ struct OpenSpan {
 /// A reporter that collects the timeline of a run.
 #[derive(Debug, Default)]
 pub struct Timeline {
-    /// The name of the runner's machine, and its number of slots if that is known.
-    local: (String, Option<usize>),
+    /// The name of the runner's machine.
+    local_name: String,
+    /// The runner's number of slots, or `None` for merged shards.
+    local_slots: Option<usize>,
     /// Keyed by peer name. The runner's machine is `None` and sorts first.
     machines: BTreeMap<Option<String>, SeenMachine>,
     open: BTreeMap<CaseId, OpenSpan>,
@@ -139,10 +146,14 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Creates the timeline of a runner on this machine, with its number of slots, if known.
+    /// Creates the timeline of a runner on `machine`, which has `jobs` slots.
+    ///
+    /// Pass `None` for merged shards. Their clocks are unrelated, so any number of attempts may seem
+    /// to overlap, on peers too.
     pub fn new(machine: String, jobs: Option<usize>) -> Self {
         Self {
-            local: (machine, jobs),
+            local_name: machine,
+            local_slots: jobs,
             ..Self::default()
         }
     }
@@ -155,7 +166,11 @@ impl Timeline {
         }
         let track = |(peer, mut machine): (Option<String>, SeenMachine)| {
             machine.abort_transfer(self.now);
-            let (name, jobs) = peer.map_or_else(|| self.local.clone(), |peer| (peer, None));
+            let (name, jobs) = match peer {
+                None => (self.local_name.clone(), self.local_slots),
+                Some(peer) if self.local_slots.is_none() => (peer, None),
+                Some(peer) => (peer, machine.slots),
+            };
             Track {
                 name,
                 slots: lay_out(machine.spans, jobs),
@@ -239,7 +254,10 @@ impl Timeline {
                 machine.abort_transfer(now);
                 machine.transfer = Some((now, 0));
             }
-            PeerRole::Joined { sent } => machine.join(now, *sent),
+            PeerRole::Joined { sent, slots } => {
+                machine.slots = machine.slots.max(*slots);
+                machine.join(now, *sent);
+            }
             // Waiting for a busy peer does not count as a transfer.
             PeerRole::Idle { .. } => machine.abort_transfer(now),
             PeerRole::Out { reason } => {

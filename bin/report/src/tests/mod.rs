@@ -102,7 +102,16 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
             total: 4_000_000,
         },
     );
-    at(2000, peer("bob", PeerRole::Joined { sent: 4_000_000 }));
+    at(
+        2000,
+        peer(
+            "bob",
+            PeerRole::Joined {
+                sent: 4_000_000,
+                slots: Some(2),
+            },
+        ),
+    );
     at(2010, EventKind::Placed(Box::new(placement())));
     at(2500, started(5, "is-slow"));
     at(2500, started(6, "is-flaky"));

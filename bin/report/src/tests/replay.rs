@@ -332,7 +332,10 @@ fn other_kinds(
     let parts = [
         PeerRole::Asked,
         PeerRole::Idle { reason: text() },
-        PeerRole::Joined { sent: number },
+        PeerRole::Joined {
+            sent: number,
+            slots: Some(8),
+        },
         PeerRole::Out { reason: text() },
     ];
     let mut kinds = vec![

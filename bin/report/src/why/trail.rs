@@ -341,7 +341,7 @@ impl PeerActivity {
                 self.note_unused("it was contacted, but was not ready yet");
             }
             PeerRole::Idle { reason } => self.note_unused(reason),
-            PeerRole::Joined { sent } => {
+            PeerRole::Joined { sent, .. } => {
                 self.note_unused("it joined, but returned no results");
                 self.joined.get_or_insert(at);
                 self.bytes_sent = self.bytes_sent.saturating_add(*sent);
@@ -536,7 +536,10 @@ mod tests {
         };
         let joined = EventKind::Peer(PeerUpdate {
             peer: "bob".into(),
-            role: PeerRole::Joined { sent: 0 },
+            role: PeerRole::Joined {
+                sent: 0,
+                slots: None,
+            },
         });
         let mut trails = Trails::default();
         for (second, kind) in (1..).zip([listed(2), listed(5), placed(1), joined, placed(2)]) {

@@ -474,18 +474,20 @@ impl Proxy {
                 Effect::Send(message) => room.send(socket, SocketEvent::Work(message)),
                 Effect::Join { credit } => {
                     let place = Place::Peer(self.target.name.clone());
+                    let slots = room.plan.machines[machine].slots.into();
                     room.post(Step::Scheduler(scheduler::Input::Joined {
                         executor,
                         lacks: Vec::new(),
                         place,
                         credit,
-                        slots: Some(room.plan.machines[machine].slots.into()),
+                        slots: Some(slots),
                         max_heavy: 1,
                     }));
                     tell(
                         room,
                         peers::Input::Joined {
                             peer,
+                            slots,
                             sent: 0,
                             after: Duration::ZERO,
                         },

@@ -69,6 +69,7 @@ impl World {
     fn join(&mut self) -> Vec<Effect> {
         self.handle(Input::Joined {
             peer: 0,
+            slots: 4,
             sent: 12_345,
             after: Duration::from_millis(250),
         })
@@ -670,6 +671,7 @@ impl Model {
                 }
                 self.handle(Input::Joined {
                     peer,
+                    slots: 1,
                     sent: 0,
                     after: Duration::ZERO,
                 });

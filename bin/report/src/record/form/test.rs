@@ -91,6 +91,8 @@ forms! {
     } optional {
         /// For `joined`, the number of bytes sent to the peer.
         sent_bytes: u64,
+        /// For `joined`, the most tests that the peer runs at once.
+        slots: Option<usize>,
         /// Why the peer is not running tests.
         reason: String,
     }
@@ -232,8 +234,9 @@ impl From<PeerUpdate> for PeerForm {
         };
         match role {
             PeerRole::Asked => plain("asked"),
-            PeerRole::Joined { sent } => Self {
+            PeerRole::Joined { sent, slots } => Self {
                 sent_bytes: sent,
+                slots,
                 ..plain("joined")
             },
             PeerRole::Idle { reason } => Self {
@@ -255,6 +258,7 @@ impl PeerForm {
             "asked" => PeerRole::Asked,
             "joined" => PeerRole::Joined {
                 sent: bounded(self.sent_bytes),
+                slots: self.slots,
             },
             "idle" => PeerRole::Idle {
                 reason: self.reason,
